@@ -16,7 +16,7 @@ import json
 import re
 import secrets
 import zlib
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from itertools import islice
 from typing import Any
@@ -135,12 +135,11 @@ def decompress(body: bytes) -> bytes:
     return text
 
 
-def load_bodies(connection: sa.Connection, bodies: Iterable[bytes]) -> list[Any]:
-    """Decode values of the `body` column that have passed `records.check_record`.
+def load_bodies(connection: sa.Connection, texts: Sequence[bytes]) -> list[Any]:
+    """Decode the decompressed bodies of records that have passed `records.check_record`.
 
     Each player reference is replaced by the player's id, or by `ERASED` if the id has been erased.
     """
-    texts = [decompress(body) for body in bodies]
     refs: set[str] = set()
     for text in texts:
         refs.update(find_players(text))

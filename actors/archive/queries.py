@@ -19,11 +19,10 @@ from actors.archive.database import skipped_records
 from actors.archive.records import MALFORMED, Row, invalid_record, load_records, skip
 from actors.archive.schema import Kind, players, records, state
 from actors.archive.turns import check_explainable, load_turns
-from actors.contract.audit import Entry, GapData, PolicyRecord, TimelineRecord
-from actors.explain.connection import with_last_contact
-from actors.explain.ending import ACKNOWLEDGED, NOTABLE_DELAY, find_ending
-from actors.explain.entries import find_decision
-from actors.explain.facts import HIDDEN_CARD, HIDDEN_OTHER_CARD, Decision, Event
+from actors.contract.audit import GapData, PolicyRecord, TimelineRecord
+from actors.explain.ending import ACKNOWLEDGED, NOTABLE_DELAY
+from actors.explain.record import HIDDEN_CARD, HIDDEN_OTHER_CARD, Json
+from actors.explain.story import PublishedDecision, read_story
 from statecharts.base.formatting import escape_unprintable
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
@@ -311,7 +310,7 @@ def _completes(later: sa.FromClause, earlier: sa.FromClause) -> Condition:
 @_repeat_after_skips
 def find_decisions(
     db: sa.Connection, turns: TurnFilter, limit: int, *, unapplied: bool = False
-) -> list[Decision]:
+) -> list[PublishedDecision]:
     """Return published decisions and their outcomes, newest first.
 
     Args:
@@ -331,16 +330,12 @@ def find_decisions(
 
     decisions = []
     for row, event in stored:
-        entries: list[Entry] = []
+        story = None
         if turn := _find_decided_turn(loaded[row["turn_key"]].values(), event["data"]):
             hide_cards(db, turn["data"])
-            entries = turn["data"]["entries"]
+            story = read_story(turn["data"])
         hide_cards(db, event["data"])
-        late = next((entry for entry in entries if entry["kind"] == "late_disconnect"), None)
-        if turn and late:
-            late = with_last_contact(turn["data"], late)
-        is_played_again = turn is not None and "replay" in turn["data"]
-        decisions.append(Decision(event, find_ending(entries), late, is_played_again))
+        decisions.append(PublishedDecision(event, story))
     return decisions
 
 
@@ -363,21 +358,21 @@ def find_decided_turns(db: sa.Connection, limit: int) -> list[TimelineRecord]:
 
 
 def _find_decided_turn(
-    timelines: Iterable[TimelineRecord], decision: Event
+    timelines: Iterable[TimelineRecord], decision: Json
 ) -> TimelineRecord | None:
     """Return the turn whose timeline has a published decision."""
     for timeline in timelines:
-        entry = find_decision(timeline["data"]["entries"])
+        entry = read_story(timeline["data"]).decision
         if entry is None:
             continue
         # Compare the action as well as the deadline. Otherwise someone could append a forged
         # decision to check, and it would be listed as applied because the real fold was applied.
-        if entry["deadline"] == decision["deadline"] and entry["action"] == decision["action"]:
+        if entry.deadline == decision["deadline"] and entry.action == decision["action"]:
             return timeline
     return None
 
 
-def find_moved_deadlines(db: sa.Connection, turns: TurnFilter, limit: int) -> list[Event]:
+def find_moved_deadlines(db: sa.Connection, turns: TurnFilter, limit: int) -> list[Json]:
     """Return up to `limit` deadlines that outages moved, newest first, except in shadow turns."""
     return _load(db, Kind.MOVED_DEADLINE, IS_LIVE, *turns.conditions(), limit=limit)
 
@@ -398,7 +393,7 @@ def describe_refusals(db: sa.Connection, turns: TurnFilter) -> list[str]:
     return [_describe_refusal(found[cursor]) for cursor in latest]
 
 
-def _describe_refusal(event: Event) -> str:
+def _describe_refusal(event: Json) -> str:
     data = event["data"]
     return escape_unprintable(
         f"An event for turn {data['turn_id']} was refused at {event['time']} ({data['code']}):"
@@ -467,7 +462,7 @@ def _assign_ids(turns: TurnFilter) -> Iterator[TurnFilter]:
         yield replace(turns, **ids)
 
 
-def _locate_cards(data: Event) -> Iterator[tuple[Any, str]]:
+def _locate_cards(data: Json) -> Iterator[tuple[Any, str]]:
     """Yield each object and key that holds a card, even in an entry of an unknown kind."""
     if "card" in data:
         yield data, "card"
@@ -484,7 +479,7 @@ def _locate_cards(data: Event) -> Iterator[tuple[Any, str]]:
             yield payload, "chosen"
 
 
-def hide_cards(db: sa.Connection, data: Event) -> None:
+def hide_cards(db: sa.Connection, data: Json) -> None:
     """Replace the cards in a timeline or a decision, unless its hand is known to have ended."""
     places = list(_locate_cards(data))
     if not places:
@@ -497,7 +492,7 @@ def hide_cards(db: sa.Connection, data: Event) -> None:
         # If the engine discarded a different card, its `turn.acted` (the payload with `by`) gets a
         # different placeholder. Otherwise the two cards would look equal, and the explanation would
         # give the decision's reason for a card that the decision did not name.
-        has_other_card = find_ending(data.get("entries", ())).has_other_card
+        has_other_card = "entries" in data and read_story(data).ending.has_other_card
         for item, key in places:
             is_other = has_other_card and "by" in item
             item[key] = HIDDEN_OTHER_CARD if is_other else HIDDEN_CARD

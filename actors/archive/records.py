@@ -13,17 +13,19 @@ import zlib
 from collections.abc import Iterable, Mapping
 from decimal import Decimal
 from functools import lru_cache
-from typing import Any
+from typing import Any, NamedTuple
 
 import pydantic_core
 import sqlalchemy as sa
 import yaml
 
 from actors.archive.chain import Record, decompress, find_players, load_bodies, record_hash
+from actors.archive.columns import derive_message_columns, derive_turn_columns
 from actors.archive.database import ArchiveError, skipped_records
 from actors.archive.schema import BOUNDS, Kind, records
 from actors.contract.audit import ComparisonData, PolicyData, PolicyVersion
-from actors.explain.facts import Event, extract_facts, find_time
+from actors.explain.record import Json
+from actors.explain.story import Story, read_story
 from actors.timeline import audit_messages, gaps, hands, late_reports, shadow, timeline
 from statecharts.base.digests import digest128
 from statecharts.base.formatting import escape_unprintable
@@ -53,14 +55,7 @@ _KINDS = {
 }
 _IDS = {"table_id": str, "seat": int, "hand_id": str, "turn_id": str, "player_id": str}
 _REQUIRED: dict[Kind, dict[str, type]] = {
-    Kind.TURN: {
-        **_IDS,
-        "started_at": str,
-        "policy": dict,
-        "sessions": list,
-        "entries": list,
-        "omitted_entries": int,
-    },
+    Kind.TURN: _IDS,  # `read_story` checks the other fields.
     Kind.DECISION: {
         **_IDS,
         "policy": dict,
@@ -106,6 +101,15 @@ MALFORMED = (ArithmeticError, AttributeError, LookupError, TypeError, ValueError
 """The errors that reading a malformed CloudEvent can raise."""
 
 
+class Content(NamedTuple):
+    """The content of a stored record, with players as references."""
+
+    text: bytes
+    body: Any
+    story: Story | None
+    """The story, if the record is a timeline."""
+
+
 class VerificationError(ArchiveError):
     """The archive fails verification, at the record `seq` if the fault concerns one."""
 
@@ -115,7 +119,7 @@ class VerificationError(ArchiveError):
         self.seq = seq
 
 
-def to_record(event: Event, now: int = 0) -> Record | None:
+def to_record(event: Json, now: int = 0) -> Record | None:
     """Return the record for a CloudEvent, or None if the archive does not keep such events.
 
     A malformed event, or one that a database would reject, raises one of `MALFORMED`.
@@ -124,33 +128,47 @@ def to_record(event: Event, now: int = 0) -> Record | None:
         event: The CloudEvent.
         now: The time to give a policy, which has none of its own.
     """
+    record, _ = _derive(event, now)
+    if record:
+        text = pydantic_core.to_json(event)
+        pydantic_core.from_json(text, allow_inf_nan=False)  # Readers must be able to parse it.
+        for player_id in find_players(text):
+            _check_value("player_id", player_id)
+    return record
+
+
+def _derive(event: Json, now: int) -> tuple[Record | None, Story | None]:
+    """Return the record for a CloudEvent and, if it is a timeline, its story."""
     if event["type"] not in _KINDS:
         raise ValueError("unknown type; upgrade the archiver before the workers")
     kind = _KINDS[event["type"]]
     data = event["data"]
     if kind is None or not _is_kept(kind, data):
-        return None
+        return None, None
     _check_fields(kind, data)
 
     time = now if kind is Kind.POLICY else from_rfc3339(event["time"])
     row: dict[str, Any] = {"id": event["id"], "time": time}
+    story = read_story(data) if kind is Kind.TURN else None
     if kind is Kind.HAND_END:
         row |= {name: data.get(name) for name in _IDS}
     elif "turn_id" in _REQUIRED[kind]:
         row |= {name: data.get(name) for name in _IDS}
-        row |= extract_facts(event)
+        row |= derive_turn_columns(story) if story else derive_message_columns(data)
         row["turn_key"] = turn_key(data)
     row |= _own_columns(kind, data)
-    _check_storable(row, event)
+    for name, value in row.items():
+        if value is not None or name == "id":
+            _check_value(name, value)
 
     body = event
     if kind is Kind.GAP:  # Store a worker's gap in the same form as the archiver's own gaps.
         row["time"] = from_rfc3339(data["until"])
         body = data
-    return {**row, "kind": kind.value, "body": body}
+    return {**row, "kind": kind.value, "body": body}, story
 
 
-def _is_kept(kind: Kind, data: Event) -> bool:
+def _is_kept(kind: Kind, data: Json) -> bool:
     if kind is Kind.MOVED_DEADLINE:
         return bool(data["trigger"] == Trigger.OUTAGE)
     if kind is Kind.REFUSAL:
@@ -158,24 +176,13 @@ def _is_kept(kind: Kind, data: Event) -> bool:
     return True
 
 
-def _check_storable(row: Row, event: Event) -> None:
-    """Raise `ValueError` unless a database would store a record and readers could parse it."""
-    text = pydantic_core.to_json(event)
-    pydantic_core.from_json(text, allow_inf_nan=False)
-    for name, value in row.items():
-        if value is not None or name == "id":
-            _check_value(name, value)
-    for player_id in find_players(text):
-        _check_value("player_id", player_id)
-
-
-def turn_key(data: Event) -> str:
+def turn_key(data: Json) -> str:
     """Return the `turn_key` column for a record's data."""
     ids = [data.get(name) for name in ("table_id", "seat", "hand_id", "turn_id")]
     return digest128(*ids)
 
 
-def notice_id(kind: Kind, body: Event, content: bytes) -> str:
+def notice_id(kind: Kind, body: Json, content: bytes) -> str:
     """Return the id of the archiver's own record of a gap or of unreadable content."""
     digest = hashlib.sha256(content).hexdigest()
     return digest128(kind.value, body["offset"], digest, body.get("since"))
@@ -201,16 +208,22 @@ def check_record(row: Row) -> Any:  # noqa: ANN401 - JSON
         VerificationError: If it was edited, or the archiver would not have stored it like this.
     """
     check_hash(row)
+    return read_content(row).body
+
+
+def read_content(row: Row) -> Content:
+    """Return a stored record's content, or raise `VerificationError` if a column contradicts it."""
     try:
-        body = pydantic_core.from_json(decompress(row["body"]), allow_inf_nan=False)
-        expected = _derive_columns(row, body)
+        text = decompress(row["body"])
+        body = pydantic_core.from_json(text, allow_inf_nan=False)
+        expected, story = _derive_columns(row, body)
     except (zlib.error, *MALFORMED) as error:
         raise invalid_record(row, error) from error
     differing = [name for name in _DERIVED if row[name] != expected.get(name)]
     if differing:
         names = ", ".join(differing)
         raise VerificationError("record_invalid", row["seq"], f"contradicts its body in {names}")
-    return body
+    return Content(text, body, story)
 
 
 def invalid_record(row: Row, error: Exception) -> VerificationError:
@@ -222,14 +235,16 @@ def invalid_record(row: Row, error: Exception) -> VerificationError:
 def load_records(db: sa.Connection, rows: Iterable[Row]) -> list[tuple[Row, Any]]:
     """Return the rows that pass `check_record`, each with its body, and `skip` the others."""
     valid = []
+    texts = []
     for row in rows:
         try:
-            check_record(row)
+            check_hash(row)
+            texts.append(read_content(row).text)
         except VerificationError as error:
             skip(db, row, error)
         else:
             valid.append(row)
-    bodies = load_bodies(db, (row["body"] for row in valid))
+    bodies = load_bodies(db, texts)
     return list(zip(valid, bodies, strict=True))
 
 
@@ -247,8 +262,8 @@ def describe_skipped(db: sa.Connection) -> list[str]:
     return [*warnings[:_MAX_WARNINGS], advice]
 
 
-def _derive_columns(row: Row, body: Event) -> Record:
-    """Return the columns that a stored record should have, given its body.
+def _derive_columns(row: Row, body: Json) -> tuple[Record, Story | None]:
+    """Return the columns that a stored record should have, given its body, and any story.
 
     Columns that cannot be derived from the body are copied from `row`.
     """
@@ -259,20 +274,20 @@ def _derive_columns(row: Row, body: Event) -> Record:
         # taken on trust.
         own = "pruned_before" if kind is Kind.PRUNE else "player_ref"
         _check_fields(kind, body["data"])
-        return {**given, own: row[own]}
+        return {**given, own: row[own]}, None
     if kind in {Kind.GAP, Kind.UNREADABLE}:
         _check_fields(kind, body)
         if kind is Kind.GAP:
             given["time"] = from_rfc3339(body["until"])
-        return given
+        return given, None
 
-    record = to_record(body, row["time"])
+    record, story = _derive(body, row["time"])
     if record is None:
         raise ValueError("the archive does not keep such events")
-    return {**record, "player_ref": record.get("player_id")}
+    return {**record, "player_ref": record.get("player_id")}, story
 
 
-def _check_fields(kind: Kind, data: Event) -> None:
+def _check_fields(kind: Kind, data: Json) -> None:
     for name, expected in _REQUIRED[kind].items():
         if not isinstance(data[name], expected):
             raise TypeError(f"{name} must be of type {expected.__name__}")
@@ -299,7 +314,7 @@ def _own_columns(kind: Kind, data: Any) -> dict[str, Any]:  # noqa: ANN401 - its
             _check_policy(data)
             return {"id": data["digest"], **_policy_columns(data)}
         case Kind.TURN:
-            columns = {"time": from_rfc3339(find_time(data))}
+            columns = {}
         case Kind.DECISION:
             columns = {"time": from_rfc3339(data["deadline"]), "late_ms": data["late_ms"]}
         case Kind.COMPARISON:

@@ -12,10 +12,10 @@ import sqlalchemy as sa
 from actors.archive.chain import ERASED
 from actors.archive.queries import IS_BEST_RECORD, Condition, TurnFilter, coverage, turn_time
 from actors.archive.schema import Kind, players, records
+from actors.contract.audit import NOT_COVERED, ComparisonResult
 from actors.explain.ending import REPLACED
 from actors.explain.report import Report, Rows, ShadowReport, summarize
-from actors.timeline.shadow import ComparisonResult
-from actors.timeline.timeline import NOT_COVERED, optional_time
+from actors.timeline.timeline import optional_time
 from statecharts.base.money import in_big_blinds
 from statecharts.base.time import SECOND, to_rfc3339
 

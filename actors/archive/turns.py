@@ -30,10 +30,9 @@ from actors.contract.audit import (
     TurnData,
 )
 from actors.explain import formatting
-from actors.explain.ending import How, find_ending
-from actors.explain.entries import entry_time, find_decision, find_uncovered, select_transitions
-from actors.explain.facts import Decision, find_start
-from actors.explain.phrases import describe_late_disconnect, describe_late_reconnect
+from actors.explain.ending import How
+from actors.explain.record import LateDisconnect, LateReconnect, read
+from actors.explain.story import PublishedDecision, read_story
 from actors.timeline import late_reports
 from actors.timeline.timeline import entry_count
 from statecharts.base.states import State
@@ -88,8 +87,8 @@ def load_turns(
 
 def _find_replay(db: sa.Connection, data: TurnData) -> TurnData | None:
     """Return the last turn that was played in place of a fold, or of its replay's fold."""
-    ending = find_ending(data["entries"])
-    is_decided = ending.decision is not None and ending.decision["action"] == Action.FOLD
+    ending = read_story(data).ending
+    is_decided = ending.decision is not None and ending.decision.action == Action.FOLD
     if not is_decided and not is_name_of(ending.action or "", Action.FOLD):
         return None
     values = {
@@ -117,13 +116,14 @@ def _replays(turn: TurnData, fold: TurnData) -> bool:
 
 
 def _summarize_replay(data: TurnData) -> Replay:
-    ending = find_ending(data["entries"])
+    story = read_story(data)
+    ending = story.ending
     action = ending.action
     if ending.decision and ending.how is How.APPLIED:
-        action = ending.decision["action"]
+        action = ending.decision.action
     return {
-        "turn_id": data["turn_id"],
-        "started_at": find_start(data),
+        "turn_id": story.turn_id,
+        "started_at": story.start,
         "by": ending.by if ending.is_action else None,
         "action": action,
         "ended_at": ending.at or None,
@@ -165,30 +165,18 @@ def _assemble_readable(db: sa.Connection, stored: Sequence[_Stored]) -> dict[int
 
 
 def check_explainable(kind: str, body: Any) -> None:  # noqa: ANN401 - its type depends on `kind`
-    """Raise one of `MALFORMED` if a record lacks something that readers show."""
-    if kind == Kind.TURN:
-        _check_timeline(body)
-    elif kind == Kind.LATE_DISCONNECT:
-        describe_late_disconnect(late_reports.disconnect_entry(body))
+    """Raise one of `MALFORMED` if a record lacks something that readers show.
+
+    A timeline needs no such check, because `records.read_content` has read its story.
+    """
+    if kind == Kind.LATE_DISCONNECT:
+        read(late_reports.disconnect_entry(body), LateDisconnect)
     elif kind == Kind.LATE_RECONNECT:
-        describe_late_reconnect(late_reports.reconnect_entry(body))
+        read(late_reports.reconnect_entry(body), LateReconnect)
     elif kind == Kind.DECISION:
-        formatting.format_decision(Decision(body, find_ending([])))
+        formatting.format_decision(PublishedDecision(body, None))
     elif kind == Kind.MOVED_DEADLINE:
         formatting.format_moved_deadline(body)
-
-
-def _check_timeline(record: TimelineRecord) -> None:
-    list(formatting.format_turn(record, verbose=True))
-    if link := record["data"].get("replay_of"):
-        from_rfc3339(link["started_at"])  # `_replays` reads it.
-    # Also check the two fields by which the console counts transitions. `format_turn` can
-    # succeed even if these fields have the wrong types.
-    for entry in select_transitions(record["data"]["entries"]):
-        has_id = isinstance(entry["transition_id"], str)
-        has_lateness = isinstance(entry.get("late_ms", 0), int)
-        if not (has_id and has_lateness):
-            raise TypeError("a transition's id or lateness has the wrong type")
 
 
 def _assemble(stored: Sequence[_Stored]) -> dict[int, TimelineRecord]:
@@ -213,9 +201,9 @@ def _assemble(stored: Sequence[_Stored]) -> dict[int, TimelineRecord]:
         data = turn["data"]
         if other_starts := sorted(timelines.keys() - {start}):
             data["same_ids"] = [to_rfc3339(time) for time in other_starts]
-        if comparisons[start] and find_ending(data["entries"]).is_shadow:
+        if comparisons[start] and read_story(data).ending.is_shadow:
             data["comparison"] = _summarize_latest(comparisons[start])
-        _check_timeline(turn)
+        read_story(data)
         turns[start] = turn
     return turns
 
@@ -239,17 +227,17 @@ def combine(timelines: Sequence[TimelineRecord]) -> TimelineRecord:
     first = next((item for item in timelines if not _is_sequel(item)), timelines[0])
     data = first["data"]
     verdict = _find_verdict(data["entries"])
-    if verdict is None or find_ending(data["entries"]).by:
+    if verdict is None or _is_closed(data):
         return first
-    closed = next((item for item in timelines if find_ending(item["data"]["entries"]).by), None)
+    closed = next((item for item in timelines if _is_closed(item["data"])), None)
     if closed is None:
         return first
 
     known = {_identify(entry) for entry in data["entries"]}
-    following = _after_verdict(closed["data"]["entries"], entry_time(verdict))
+    following = _after_verdict(closed["data"]["entries"], _entry_time(verdict))
     added = [entry for entry in following if _identify(entry) not in known]
     entries = data["entries"] + added
-    if find_ending(entries).by is None:
+    if not _is_closed({**data, "entries": entries}):
         return first  # The other record ends the turn before this one's decision.
     # The first record may have kept some of the entries that the later one omits.
     missing = min(closed["data"]["omitted_entries"], entry_count(closed) - len(entries))
@@ -260,16 +248,32 @@ def combine(timelines: Sequence[TimelineRecord]) -> TimelineRecord:
     return {**closed, "data": data}
 
 
+def _is_closed(data: TurnData) -> bool:
+    return read_story(data).ending.by is not None
+
+
 def _is_sequel(timeline: TimelineRecord) -> bool:
     """Return whether a timeline starts after the decision, because it could not be restored."""
-    entries = timeline["data"]["entries"]
-    sources = {entry["from"] for entry in entries if entry["kind"] == "transition"}
-    return sources == {State.AUTO_ACTION} and find_decision(entries) is None
+    story = read_story(timeline["data"])
+    sources = {transition.source for transition in story.transitions}
+    return sources == {State.AUTO_ACTION} and story.decision is None
 
 
 def _find_verdict(entries: list[Entry]) -> Entry | None:
     """Return the entry with which the service decided a turn or left it to the engine."""
-    return find_decision(entries) or find_uncovered(entries)
+    for kind in ("decision", "uncovered"):
+        for entry in entries:
+            if entry["kind"] == kind:
+                return entry
+    return None
+
+
+def _entry_time(entry: Entry) -> str:
+    if entry["kind"] == "event":
+        return entry["arrival"]
+    if entry["kind"] == "decision":
+        return entry["deadline"]
+    return entry["at"]
 
 
 def _after_verdict(entries: list[Entry], time: str) -> list[Entry]:
@@ -280,7 +284,9 @@ def _after_verdict(entries: list[Entry], time: str) -> list[Entry]:
     """
     verdict = _find_verdict(entries)
     if verdict is None:
-        return [entry for entry in entries if from_rfc3339(entry_time(entry)) >= from_rfc3339(time)]
+        return [
+            entry for entry in entries if from_rfc3339(_entry_time(entry)) >= from_rfc3339(time)
+        ]
     index = entries.index(verdict)
     if verdict["kind"] == "decision":
         return entries[index + 1 :]
@@ -295,7 +301,7 @@ def _identify(entry: Entry) -> tuple[object, ...]:
     Whole entries cannot be compared, because an upgrade or an erasure may change their other
     fields.
     """
-    identity = (entry["kind"], entry_time(entry))
+    identity = (entry["kind"], _entry_time(entry))
     if entry["kind"] == "event":
         return (*identity, entry.get("id"))
     if entry["kind"] == "transition":

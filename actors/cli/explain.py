@@ -20,6 +20,7 @@ from actors.contract.audit import TimelineRecord
 from actors.explain import formatting
 from actors.explain.answer import explain_outcome
 from actors.explain.reply import write_reply
+from actors.explain.story import read_story
 from statecharts.base.formatting import escape_unprintable
 
 T = TypeVar("T")
@@ -167,8 +168,9 @@ def _print_policies(db: sa.Connection, found: list[TimelineRecord], *, as_json: 
 def _print_explanations(found: Sequence[TimelineRecord], *, verbose: bool, as_json: bool) -> None:
     if as_json:
         for record in found:
-            answer = explain_outcome(record["data"])
-            reply = write_reply(record["data"])
+            story = read_story(record["data"])
+            answer = explain_outcome(story)
+            reply = write_reply(story)
             typer.echo(json.dumps({"answer": answer, "reply": reply, "timeline": record}))
     else:
         print_turns(found, Console(highlight=False), verbose=verbose)

@@ -12,7 +12,7 @@ from actors.archive.database import Archive, ArchiveError, start_thread
 from actors.archive.records import MALFORMED, describe_skipped
 from actors.archive.schema import Kind, records, state
 from actors.console.errors import ApiError
-from actors.contract.audit import TurnData
+from actors.explain.story import read_story
 from statecharts.base.time import SECOND, from_rfc3339
 
 MINUTE = 60 * SECOND
@@ -122,10 +122,10 @@ def _count_transitions(db: sa.Connection, period: queries.TurnFilter) -> dict[st
     """Count how often each transition was `taken` in the latest turns, and how often `late`."""
     counts = defaultdict[str, Counter[str]](lambda: Counter(taken=0, late=0))
     for turn in queries.find_turns(db, period, MAX_TURNS).turns:
-        for transition, late_ms in transitions_taken(turn["data"]):
-            counts[transition]["taken"] += 1
-            if late_ms is not None and late_ms > LATE_MS:
-                counts[transition]["late"] += 1
+        for transition in read_story(turn["data"]).transitions:
+            counts[transition.transition_id]["taken"] += 1
+            if (transition.late_ms or 0) > LATE_MS:
+                counts[transition.transition_id]["late"] += 1
     return counts
 
 
@@ -149,13 +149,3 @@ def _find_moved_turns(
     latest = moved.order_by(column.time.desc()).limit(MAX_MOVED)
     for time, table_id, seat, turn_id in db.execute(latest):
         yield time, (table_id, seat, turn_id)
-
-
-def transitions_taken(data: TurnData) -> Iterator[tuple[str, int | None]]:
-    """Yield the id of each transition in a timeline, and by how many ms its timer fired late.
-
-    The delay is None if no timer caused the transition.
-    """
-    for entry in data["entries"]:
-        if entry["kind"] == "transition":
-            yield entry["transition_id"], entry.get("late_ms")

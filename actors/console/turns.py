@@ -16,15 +16,13 @@ from actors.console.errors import ApiError
 from actors.console.freshness import find_seat_problem
 from actors.console.projections.monitor import Monitor
 from actors.console.views import Json, describe_rule_source, describe_seat
-from actors.contract.audit import DecisionEntry, TimelineRecord, TurnData
+from actors.contract.audit import TimelineRecord, TurnData
 from actors.explain.answer import explain_sentences
-from actors.explain.connection import find_periods
-from actors.explain.ending import How, find_ending
-from actors.explain.entries import find_decision, select_transitions
-from actors.explain.facts import find_start, find_time, get_facts
-from actors.explain.phrases import session_ids
+from actors.explain.ending import How
+from actors.explain.record import Decision
 from actors.explain.reply import write_reply
-from statecharts.base.states import GRACE_STATES, OPEN_STATES, State
+from actors.explain.story import Story, read_story
+from statecharts.base.states import OPEN_STATES, State
 from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
 from statecharts.decision_table import DECISION_TABLE
 from statecharts.model.presence import Presence
@@ -170,8 +168,9 @@ class TurnLookup:
             searched = match if at is None else replace(match, since=at)
             raise self._explain_absence(searched, found)
         data = found.page.turns[0]["data"]
-        is_closed = find_ending(data["entries"]).by is not None
-        settled_at = from_rfc3339(find_time(data)) + CONFIRMATION_WAIT
+        story = read_story(data)
+        is_closed = story.ending.by is not None
+        settled_at = from_rfc3339(story.last_time) + CONFIRMATION_WAIT
         is_provisional = not is_closed and (found.covered.until or 0) < settled_at
         return describe_record(data) | {"warnings": found.skipped, "is_provisional": is_provisional}
 
@@ -230,27 +229,27 @@ def _is_intact(covered: Coverage, since: int) -> bool:
 
 def summarize_record(record: TimelineRecord) -> Json:
     """Return an audit record as a row of the search results."""
-    data = record["data"]
+    story = read_story(record["data"])
     summary: Json = {
-        "turn_id": data["turn_id"],
-        "hand_id": data["hand_id"],
-        "table_id": data["table_id"],
-        "player_id": data["player_id"],
-        "seat": data["seat"],
-        "ending": _describe_ending(data),
+        "turn_id": story.turn_id,
+        "hand_id": story.hand_id,
+        "table_id": story.table_id,
+        "player_id": story.player_id,
+        "seat": story.seat,
+        "ending": _describe_ending(story),
         "late_ms": None,
-        "at": find_time(data),
+        "at": story.last_time,
         "open": False,
     }
-    if decision := find_decision(data["entries"]):
-        summary["late_ms"] = decision.get("late_ms")
-        summary["at"] = decision["deadline"]
+    if decision := story.decision:
+        summary["late_ms"] = decision.late_ms
+        summary["at"] = decision.deadline
     return summary
 
 
-def _describe_ending(data: TurnData) -> Json:
+def _describe_ending(story: Story) -> Json:
     """Return how and when a turn ended, and its action. Include the rule if the decision stood."""
-    ending = find_ending(data["entries"])
+    ending = story.ending
     description = {
         "how": ending.how.value,
         "shadow": ending.is_shadow,
@@ -264,44 +263,45 @@ def _describe_ending(data: TurnData) -> Json:
     decision = ending.decision
     stands = ending.how is How.APPLIED or (ending.how is How.UNCONFIRMED and not ending.is_shadow)
     if decision and stands:
-        description["action"] = decision["action"]
-        description["card"] = ending.card or decision.get("card")
+        description["action"] = decision.action
+        description["card"] = ending.card or decision.card
         if not ending.has_other_card:
-            description["rule"] = decision["rule"]
-        if not ending.is_held:
-            description["at"] = decision["deadline"]
-    if "replay" in data:
+            description["rule"] = decision.rule
+        if not ending.is_delayed:
+            description["at"] = decision.deadline
+    if story.replay:
         description |= {"how": "played_again", "action": None, "rule": None}
     return description
 
 
 def describe_record(data: TurnData, *, is_simulated: bool = False) -> Json:
     """Return an audit record's data with its explanation and the reply to the player."""
-    decision = find_decision(data["entries"])
     description = {**NO_RECORD, "record": data}
     try:
+        story = read_story(data)
+        decision = story.decision
         rule_source = None
         row = None
         if decision:
-            rule_source = describe_rule_source(decision["basis"], decision["clause"])
-            row = _find_decision_row(data, decision)
+            rule_source = describe_rule_source(decision.basis, decision.clause)
+            row = _find_decision_row(story, decision)
         return description | {
-            "started_at": find_start(data),
-            "ending": _describe_ending(data),
-            "connection": [period._asdict() for period in find_periods(data)],
-            "explanation": explain_sentences(data, is_simulated=is_simulated),
-            "reply": write_reply(data),
+            "started_at": story.start,
+            "ending": _describe_ending(story),
+            "connection": [period._asdict() for period in story.connection.periods],
+            "explanation": explain_sentences(story, is_simulated=is_simulated),
+            "reply": write_reply(story),
             "rule_source": rule_source,
             "decision_row": row,
-            "session_ids": session_ids(data),
+            "session_ids": story.connection.session_ids,
         }
     except MALFORMED:
         return description | {"explanation": [UNSUPPORTED_RECORD]}
 
 
-def _find_decision_row(data: TurnData, decision: DecisionEntry) -> int | None:
+def _find_decision_row(story: Story, decision: Decision) -> int | None:
     """Return the index in `DECISION_TABLE` of the row that applied, if this release has it."""
-    result = decision["rule"], decision["action"]
+    result = decision.rule, decision.action
     rows = [index for index, row in enumerate(DECISION_TABLE) if (row.rule, row.action) == result]
     if not rows:
         return None
@@ -309,12 +309,12 @@ def _find_decision_row(data: TurnData, decision: DecisionEntry) -> int | None:
     # A record names only the rule and the action, and two rows have the rule `turn-timeout` with
     # the action check. The first is for a player who counts as present (see `guards.present`), and
     # the second for a player whose gateway has failed. Work out from the record which applied.
-    facts = get_facts(data)
-    if any(entry["to"] in GRACE_STATES for entry in select_transitions(data["entries"])):
-        is_present = decision["connected"]
+    facts = story.facts
+    if story.extra_time:
+        is_present = decision.connected
     else:
-        is_present = facts["presence"] != Presence.DISCONNECTED or "connected_timeout" in data
-    return rows[-1] if facts["impairment"] and not is_present else rows[0]
+        is_present = facts.presence != Presence.DISCONNECTED or bool(story.connected_timeout)
+    return rows[-1] if facts.impairment and not is_present else rows[0]
 
 
 async def _search(

@@ -20,9 +20,50 @@ from pydantic import Field, WithJsonSchema, with_config
 from typing_extensions import TypedDict  # pydantic cannot read Python 3.11's
 
 from statecharts.base.states import Impairment, State
+from statecharts.base.time import MILLISECOND
 from statecharts.messages.outputs import Count, SeatNumber, Timestamp
 from statecharts.model.presence import Presence
 from statecharts.policies.rules import Action, Basis, Rule
+
+MAX_ENTRIES = 64
+PROTECTED_ENTRIES = MAX_ENTRIES // 2
+"""The number of leading entries that are never dropped."""
+# Two more reasons for an `uncovered` entry: the turn's start was refused, or the service lost the
+# turn. The engine gets no `turn.uncovered` in these cases.
+REFUSED = "refused"
+LOST = "lost"
+NOT_COVERED = ("format", "kind", "variant")
+"""The reasons for leaving a turn to the engine that mean only that its policy does not cover it."""
+# The following values of an event's `transition_id` take the place of a rule's id. The first
+# two mark events in a turn that was left to the engine, which must apply those events itself.
+LEFT_TO_ENGINE = "left-to-engine"
+ALREADY_PAUSED = "already-paused"
+CHOICE_NOT_COUNTED = "choice-not-counted"
+"""Replaces the admission's id of a card choice that the decision left out."""
+ALREADY_LEFT = "already-left"
+"""The id of a leave that arrived before the turn's start."""
+ALREADY_CHOSEN = "already-chosen"
+"""The id of a card choice that arrived before the discard's start."""
+
+CLOCK_TOLERANCE = 100 * MILLISECOND
+"""How long after a turn's start a player's connect may be dated, and still count as before it.
+
+This allows for a gateway's clock that is ahead of the engine's.
+"""
+
+
+class ComparisonResult(StrEnum):
+    """How an engine's timeout compares with the policy."""
+
+    SAME_ACTION = "same_action"
+    OTHER_ACTION = "other_action"
+    CUT_OFF = "cut_off"
+    """The policy would have given the player more time."""
+
+
+def session_digest(id_: int) -> str:
+    """Format a session digest as hex, because 64 bits do not fit in a JSON number."""
+    return f"{id_:016x}"
 
 
 def _values_of(enum: type[StrEnum]) -> WithJsonSchema:

@@ -1,8 +1,9 @@
 """Explain how turns ended, from audit records alone. Nothing here uses a database.
 
-- Reading a record. `entries` selects a timeline's entries, and `ending` defines the terms that all
-  explanations share. `facts`, `connection` and `stops` work out what happened in the turn.
-- Writing. `answer` explains the turn to the operator, and `reply` explains it to the player.
+- Reading a record. `story.read_story` turns a record into a `Story`, which has every fact about the
+  turn. `record` declares the typed fields, and `ending` defines the terms that all explanations
+  share. `connection` and `stops` work out the player's presence and the stopped time.
+- Printing a story. `answer` explains the turn to the operator, and `reply` to the player.
   `formatting` prints the timeline itself, and `report` describes the totals of many turns.
   `phrases` has the wording that these share.
 """

@@ -16,15 +16,21 @@ the decision. This package uses the following terms for that difference:
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from enum import StrEnum
 from typing import NamedTuple
 
-from actors.contract.audit import DecisionEntry, Entry, EventEntry
-from actors.explain.entries import find_decision, find_opening, find_uncovered, select_events
+from actors.explain.record import (
+    Decision,
+    Entry,
+    Event,
+    Timeline,
+    Transition,
+    Uncovered,
+    elapsed,
+)
 from statecharts.admission import Admission
 from statecharts.base.states import Signal, State, Trigger
-from statecharts.base.time import SECOND, from_rfc3339
+from statecharts.base.time import SECOND
 from statecharts.policies.rules import is_name_of
 
 ACKNOWLEDGED = ("decision", "player", "engine", "fallback")
@@ -62,7 +68,7 @@ class Ending(NamedTuple):
     """How a turn ended. Times are RFC 3339, and empty if the turn is not known to have closed."""
 
     how: How
-    decision: DecisionEntry | None
+    decision: Decision | None
     """The service's decision, whether or not it was applied."""
     is_shadow: bool
     by: str | None = None
@@ -92,10 +98,10 @@ class Ending(NamedTuple):
     @property
     def is_before_decision(self) -> bool:
         """Whether the service decided only because the report of the closing was late."""
-        return self.decision is not None and self.precedes(self.decision["deadline"])
+        return self.decision is not None and self.precedes(self.decision.deadline)
 
     @property
-    def awaited_decision(self) -> DecisionEntry | None:
+    def awaited_decision(self) -> Decision | None:
         """The decision if the table waited for it, and otherwise None.
 
         If the table did not wait, the decision's deadline and rule do not explain the turn.
@@ -105,7 +111,7 @@ class Ending(NamedTuple):
         return self.decision
 
     @property
-    def is_held(self) -> bool:
+    def is_delayed(self) -> bool:
         """Whether the engine applied the decision at least `NOTABLE_DELAY` after its deadline.
 
         A client holds a decision until the deadline that it last showed to the player. An
@@ -113,12 +119,12 @@ class Ending(NamedTuple):
         """
         if self.decision is None or self.how is not How.APPLIED:
             return False
-        return from_rfc3339(self.at) - from_rfc3339(self.decision["deadline"]) >= NOTABLE_DELAY
+        return elapsed(self.decision.deadline, self.at) >= NOTABLE_DELAY
 
     @property
     def has_other_card(self) -> bool:
         """Whether the engine discarded another card than the decision's."""
-        return self.decision is not None and self.card not in {None, self.decision.get("card")}
+        return self.decision is not None and self.card not in {None, self.decision.card}
 
     def precedes(self, time: str) -> bool:
         """Return whether the turn had already ended at the table at an RFC 3339 time."""
@@ -127,56 +133,57 @@ class Ending(NamedTuple):
         return self.by not in {None, "decision"} and self.at < time
 
 
-def find_ending(entries: Sequence[Entry]) -> Ending:
-    """Return how a turn ended, given the entries of its timeline."""
-    decision = find_decision(entries)
-    opening = find_opening(entries)
-    is_shadow = bool(opening and opening["payload"].get("shadow"))
-    ending = Ending(How.UNCONFIRMED, decision, is_shadow)
+def find_ending(timeline: Timeline) -> Ending:
+    """Return how a turn ended, or raise `ValueError` if its closing is malformed."""
+    entries = timeline.entries
+    is_shadow = bool(timeline.opening and timeline.opening.payload.shadow)
+    ending = Ending(How.UNCONFIRMED, timeline.decision, is_shadow)
 
     # The seat forgets a turn that it leaves to the engine, so no transition marks that turn's end.
     # Look for the closing among the events instead.
-    if notice := find_uncovered(entries):
-        if decision is None:  # Otherwise the service lost the turn only after deciding it.
-            ending = ending._replace(how=How.UNCOVERED, uncovered=notice["reason"])
-        for event in select_events(entries[entries.index(notice) :]):
-            if event["transition_id"] in _CLOSINGS:
-                return _close(ending, event)
+    if notices := timeline.select(Uncovered):
+        if timeline.decision is None:  # Otherwise the service lost the turn only after deciding it.
+            ending = ending._replace(how=How.UNCOVERED, uncovered=notices[0].reason)
+        for entry in entries[entries.index(notices[0]) :]:
+            if isinstance(entry, Event) and entry.transition_id in _CLOSINGS:
+                return _close(ending, entry)
         return ending
 
     cause: Entry | None = None
     for entry in entries:
-        if entry["kind"] == "transition" and entry["to"] == State.IDLE:
-            if cause and cause["kind"] == "event" and cause.get("type") == entry["trigger"]:
+        if isinstance(entry, Transition) and entry.to == State.IDLE:
+            if isinstance(cause, Event) and cause.type == entry.trigger:
                 return _close(ending, cause)
             return ending._replace(
                 how=How.NO_ACTION,
-                by=entry["trigger"],
-                at=entry["at"],
-                reported_at=entry["at"],
-                reason=entry["reason"],
+                by=entry.trigger,
+                at=entry.at,
+                reported_at=entry.at,
+                reason=entry.reason,
             )
         cause = entry
     return ending
 
 
-def _close(ending: Ending, event: EventEntry) -> Ending:
+def _close(ending: Ending, event: Event) -> Ending:
     """Return `ending`, completed with the details of the event that closed the turn."""
-    ending = ending._replace(at=event["effective_time"], reported_at=event["arrival"])
-    if event["type"] != Trigger.TURN_ACTED:
-        return ending._replace(how=How.NO_ACTION, by=event["type"], reason=event["reason"])
+    ending = ending._replace(at=event.effective_time, reported_at=event.at)
+    if event.type != Trigger.TURN_ACTED:
+        return ending._replace(how=How.NO_ACTION, by=event.type, reason=event.reason)
 
-    by = event["payload"]["by"]
-    action = event["payload"].get("action")
+    by = event.payload.by
+    if by is None:
+        raise ValueError("the closing does not say who acted")
+    action = event.payload.action
     decision = ending.decision
     if by != "decision":
         how = How(by)
     elif decision is None or ending.is_shadow:
         how = How.OTHER_ACTION
     else:
-        is_same = action is None or is_name_of(action, decision["action"])
+        is_same = action is None or is_name_of(action, decision.action)
         how = How.APPLIED if is_same else How.OTHER_ACTION
         # The engine responded to the decision, so it cannot have acted before the deadline. An
         # earlier time means that the engine's clock is behind.
-        ending = ending._replace(at=max(ending.at, decision["deadline"]))
-    return ending._replace(how=how, by=by, action=action, card=event["payload"].get("card"))
+        ending = ending._replace(at=max(ending.at, decision.deadline))
+    return ending._replace(how=how, by=by, action=action, card=event.payload.card or None)

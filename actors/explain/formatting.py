@@ -10,23 +10,20 @@ import json
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 
+from msgspec import UNSET
+
 from actors.contract.audit import (
-    AdviceEntry,
-    DecisionEntry,
-    Entry,
-    EventEntry,
-    EventPayload,
-    OutageEntry,
-    Session,
+    ALREADY_CHOSEN,
+    ALREADY_LEFT,
+    ALREADY_PAUSED,
+    CHOICE_NOT_COUNTED,
+    LEFT_TO_ENGINE,
+    NOT_COVERED,
     TimelineRecord,
-    TransitionEntry,
     TurnData,
 )
 from actors.explain.answer import explain_sentences
-from actors.explain.connection import is_leave, with_last_contact
-from actors.explain.ending import Ending, How, find_ending
-from actors.explain.entries import entry_time, list_deadlines, select_events
-from actors.explain.facts import Decision, Event, elapsed, find_start, find_time, is_foreign
+from actors.explain.ending import Ending, How
 from actors.explain.phrases import (
     UNCOVERED_REASONS,
     describe_late_disconnect,
@@ -37,15 +34,26 @@ from actors.explain.phrases import (
     format_interval,
     session_name,
 )
-from actors.explain.reply import write_reply
-from actors.timeline.timeline import (
-    ALREADY_CHOSEN,
-    ALREADY_LEFT,
-    ALREADY_PAUSED,
-    CHOICE_NOT_COUNTED,
-    LEFT_TO_ENGINE,
-    NOT_COVERED,
+from actors.explain.record import (
+    Advice,
+    CutOff,
+    Decision,
+    Entry,
+    Event,
+    Json,
+    KnownEntry,
+    LateDisconnect,
+    LateReconnect,
+    Outage,
+    Payload,
+    Session,
+    Transition,
+    Uncovered,
+    Unknown,
+    elapsed,
 )
+from actors.explain.reply import write_reply
+from actors.explain.story import PublishedDecision, Story, read_story
 from statecharts.admission import Admission
 from statecharts.base.formatting import (
     escape_unprintable,
@@ -113,18 +121,18 @@ def format_turn(record: TimelineRecord, *, verbose: bool = False) -> Iterator[Li
         record: The turn's audit record.
         verbose: Whether to add the player's sessions, ignored events and each entry's raw fields.
     """
-    data = record["data"]
-    headline, *sentences = explain_sentences(data)
+    story = read_story(record["data"])
+    headline, *sentences = explain_sentences(story)
     lines = [Line(headline, "bold")]
     lines += [Line(f"- {sentence}", indent=2) for sentence in sentences]
 
     lines.append(Line(""))
-    for label, value in _summary_fields(data, verbose=verbose):
+    for label, value in _summary_fields(story, verbose=verbose):
         lines.append(Line(f"{label:<{_LABEL_WIDTH}}{value}", indent=_LABEL_WIDTH))
 
     lines.append(Line(""))
-    lines += _format_timeline(data, verbose=verbose)
-    lines += [Line(note, "dim") for note in _timeline_notes(data, verbose=verbose)]
+    lines += _format_timeline(story, record["data"], verbose=verbose)
+    lines += [Line(note, "dim") for note in _timeline_notes(story, verbose=verbose)]
 
     for line in lines:
         yield line._replace(text=escape_unprintable(line.text))
@@ -132,96 +140,95 @@ def format_turn(record: TimelineRecord, *, verbose: bool = False) -> Iterator[Li
 
 def format_short_turn(data: TurnData) -> Iterator[Line]:
     """Yield only a turn's headline and its timeline."""
-    headline, *_ = explain_sentences(data)
-    for line in (Line(headline, "bold"), *_format_timeline(data, verbose=False)):
+    story = read_story(data)
+    headline, *_ = explain_sentences(story)
+    for line in (Line(headline, "bold"), *_format_timeline(story, data, verbose=False)):
         yield line._replace(text=escape_unprintable(line.text))
 
 
-def _summary_fields(data: TurnData, *, verbose: bool) -> Iterator[tuple[str, str]]:
-    policy = data["policy"]["name"]
-    yield "Player", f"{data['player_id']} at table {data['table_id']}, seat {data['seat']}"
-    yield "Turn", f"{data['turn_id']} of hand {data['hand_id']}, {find_time(data)[:10]}"
+def _summary_fields(story: Story, *, verbose: bool) -> Iterator[tuple[str, str]]:
+    policy = story.policy.name
+    yield "Player", f"{story.player_id} at table {story.table_id}, seat {story.seat}"
+    yield "Turn", f"{story.turn_id} of hand {story.hand_id}, {story.last_time[:10]}"
     # A turn whose start was refused or lost has no policy, and so no digest.
-    if digest := data["policy"]["digest"]:
+    if digest := story.policy.digest:
         if verbose:
             policy = f"{policy} (digest {digest})"
         yield "Policy", policy
-    if decision := find_ending(data["entries"]).awaited_decision:
+    if decision := story.ending.awaited_decision:
         yield "Rule", _format_rule(decision)
-    if reply := write_reply(data):
+    if reply := write_reply(story):
         yield "Reply", f'"{reply}"'
     if verbose:
-        for session in data["sessions"]:
-            name = session_name(data, session)
+        for session in story.sessions:
+            name = session_name(story, session)
             yield "Session", f"{name}: {_format_session(session)}"
             if name.startswith("#"):
                 yield "", "To match this digest to a session id: printf %s ID | b2sum -l 64"
 
 
 def _format_session(session: Session) -> str:
-    status = _SESSION_STATUSES.get(session["status"], "closed")
-    time = format_time_of_day(session["since"])
-    if session["status"] in ("dead", "suspended"):
+    status = _SESSION_STATUSES.get(session.status, "closed")
+    time = format_time_of_day(session.since)
+    if session.status in ("dead", "suspended"):
         text = f"{status} when the turn's start arrived, last contact at {time}"
     else:
         text = f"{status} at the start of the turn, since {time}"
-    if "user" in session:
-        text += f", reported by user {session['user']}"
+    if session.user:
+        text += f", reported by user {session.user}"
     return text
 
 
-def _format_rule(decision: DecisionEntry) -> str:
-    rule = decision["rule"]
-    clause = decision["clause"]
-    if decision["basis"] != Basis.PUBLISHED:
+def _format_rule(decision: Decision) -> str:
+    rule = decision.rule
+    clause = decision.clause
+    if decision.basis != Basis.PUBLISHED:
         return f"{rule} (an assumption: not stated by the room)"
     if clause:
         return f"{rule} (clause {clause} of the published policy)"
     return f"{rule} (stated in the policy)"
 
 
-def _format_timeline(data: TurnData, *, verbose: bool) -> Iterator[Line]:
-    start = find_start(data)
+def _format_timeline(story: Story, data: TurnData, *, verbose: bool) -> Iterator[Line]:
+    """Yield the table of entries. `data` supplies the fields that are shown as they are stored."""
     yield Line(_ROW.format("TIME (UTC)", "ELAPSED", "EVENT", "DETAILS"), "bold")
-    for entry in data["entries"]:
+    for entry, stored in zip(story.entries, data["entries"], strict=True):
         if not verbose and _is_routine(entry):
             continue
-        row = _build_row(entry, data)
-        if row is None:
-            yield Line(f"Unknown entry {entry['kind']!r}. Upgrade seatwarden to read it.", "dim")
+        if isinstance(entry, Unknown):
+            yield Line(f"Unknown entry {entry.name!r}. Upgrade seatwarden to read it.", "dim")
             continue
 
-        time = entry_time(entry)
-        offset = f"{elapsed(start, time) / SECOND:.1f} s"
-        text = _ROW.format(format_time_of_day(time), offset, row.label, row.details)
+        row = _event_row(entry, stored, story) if isinstance(entry, Event) else _row(entry, story)
+        offset = f"{elapsed(story.start, entry.at) / SECOND:.1f} s"
+        text = _ROW.format(format_time_of_day(entry.at), offset, row.label, row.details)
         yield Line(text.rstrip(), row.style, _DETAILS_COLUMN)
         if verbose:
-            yield from _format_raw_fields(entry)
+            yield from _format_raw_fields(stored)
 
 
-def _timeline_notes(data: TurnData, *, verbose: bool) -> Iterator[str]:
-    entries = data["entries"]
-    if find_ending(entries).is_engine_timed and any(list_deadlines(entries)):
+def _timeline_notes(story: Story, *, verbose: bool) -> Iterator[str]:
+    if story.ending.is_engine_timed and any(story.deadlines):
         yield "These timers are the service's. They did not apply at the table."
-    ignored = [event for event in select_events(entries) if event["verdict"] == "ignored"]
+    ignored = [event for event in story.events if event.verdict == "ignored"]
     if ignored and not verbose:
         yield f"{pluralize(len(ignored), 'ignored event')} hidden. Use --verbose to show all."
-    if omitted := data["omitted_entries"]:
+    if omitted := story.omitted_entries:
         yield f"The timeline was too long to keep in full. Entries dropped: {omitted}."
 
 
 def _is_routine(entry: Entry) -> bool:
     """Return whether an entry had no effect, or only repeats the row before it."""
-    if entry["kind"] == "event":
-        return entry["verdict"] == "ignored"
-    if entry["kind"] != "transition":
+    if isinstance(entry, Event):
+        return entry.verdict == "ignored"
+    if not isinstance(entry, Transition):
         return False
-    if entry["to"] == State.IDLE:
-        return entry["trigger"] == "turn.acted" or entry["transition_id"] == ABANDONED
-    return entry["to"] == State.AUTO_ACTION
+    if entry.to == State.IDLE:
+        return entry.trigger == "turn.acted" or entry.transition_id == ABANDONED
+    return entry.to == State.AUTO_ACTION
 
 
-def _format_raw_fields(entry: Entry) -> Iterator[Line]:
+def _format_raw_fields(entry: Json) -> Iterator[Line]:
     for name, value in entry.items():
         if name != "kind" and value is not None:
             label = f"{'':<{_RAW_INDENT}}{name:<16}"
@@ -229,167 +236,173 @@ def _format_raw_fields(entry: Entry) -> Iterator[Line]:
             yield Line(label + text, "dim", len(label))
 
 
-def _build_row(entry: Entry, data: TurnData) -> _Row | None:
-    row = None
-    match entry["kind"]:
-        case "event":
-            row = _event_row(entry, data)
-        case "transition":
-            label = _STATE_LABELS.get(entry["to"], _humanize(entry["to"]))
+def _row(entry: KnownEntry, story: Story) -> _Row:
+    match entry:
+        case Transition():
+            label = _STATE_LABELS.get(entry.to, _humanize(entry.to))
             row = _Row(label, _format_transition(entry) + _format_allowances(entry), "cyan")
-        case "decision":
-            label = "Shadow decision" if find_ending(data["entries"]).is_shadow else "Decision"
-            action = _format_action(entry["action"], entry.get("card"))
+        case Decision():
+            label = "Shadow decision" if story.ending.is_shadow else "Decision"
+            action = _format_action(entry.action, entry.card)
             row = _Row(label, action + _format_allowances(entry), "bold red")
-        case "outage":
-            row = _outage_row(entry, data)
-        case "cut_off":
+        case Outage():
+            row = _outage_row(entry, story)
+        case CutOff():
             row = _Row("Player cut off", f"the clock stops {describe_stop(entry)}", "magenta")
-        case "advice":
+        case Advice():
             row = _Row("Advice to engine", _format_advice(entry))
-        case "uncovered":
-            row = _Row("Left to engine", UNCOVERED_REASONS.get(entry["reason"], entry["reason"]))
-        case "late_disconnect":
-            label = "Player left" if is_leave(entry) else "Late disconnect"
-            row = _Row(label, describe_late_disconnect(with_last_contact(data, entry)), "yellow")
-        case "late_reconnect":
+        case Uncovered():
+            row = _Row("Left to engine", UNCOVERED_REASONS.get(entry.reason, entry.reason))
+        case LateDisconnect():
+            label = "Player left" if entry.is_leave else "Late disconnect"
+            late = story.connection.with_last_contact(entry)
+            row = _Row(label, describe_late_disconnect(late), "yellow")
+        case LateReconnect():
             row = _Row("Late reconnect", describe_late_reconnect(entry), "yellow")
     return row
 
 
-def _outage_row(entry: OutageEntry, data: TurnData) -> _Row:
-    if find_ending(data["entries"]).uncovered and entry["until"] is None:
+def _outage_row(entry: Outage, story: Story) -> _Row:
+    if story.ending.uncovered and entry.until is None:
         # The service had left the turn to the engine, so the outage stopped no clock.
-        return _Row("Outage or handover", format_interval(entry["start"], entry["end"]), "magenta")
-    details = f"{describe_outage(entry)}, {_format_new_deadline(entry['until'])}"
+        return _Row("Outage or handover", format_interval(entry.start, entry.end), "magenta")
+    details = f"{describe_outage(entry)}, {_format_new_deadline(entry.until)}"
     return _Row("Clock adjusted", details, "magenta")
 
 
-def _event_row(entry: EventEntry, data: TurnData) -> _Row:
-    name = entry["type"] or "message"
+def _event_row(entry: Event, stored: Json, story: Story) -> _Row:
+    name = entry.type or "message"
     label = "Action reported" if name == "turn.acted" else _humanize(name)
-    if entry["verdict"] == "refused":
-        sender = f" from user {entry['user']}" if "user" in entry else ""
-        details = f"{name}{sender} ({entry['code']}): {entry['reason']}"
+    if entry.verdict == "refused":
+        sender = f" from user {entry.user}" if entry.user else ""
+        details = f"{name}{sender} ({entry.code}): {entry.reason}"
         return _Row("Refused", details, "yellow")
-    if entry["verdict"] == "ignored":
+    if entry.verdict == "ignored":
         return _Row("Ignored", name, "dim")
     if name in _GATEWAY_LABELS:
-        return _Row(_GATEWAY_LABELS[name], entry["source"])
+        return _Row(_GATEWAY_LABELS[name], entry.source)
 
-    if is_leave(entry):
+    if entry.is_leave:
         label = "Player left"
-    phrases = list(_describe_other_ids(entry["payload"], data))
-    phrases += _describe_payload(entry, data)
-    if entry["transition_id"] in (LEFT_TO_ENGINE, ALREADY_PAUSED) and is_foreign(entry, data):
-        phrases.append(f"from another process ({entry['source']})")
+    phrases = list(_describe_other_ids(entry.payload, story))
+    phrases += _describe_payload(entry, stored["payload"], story)
+    if entry.transition_id in (LEFT_TO_ENGINE, ALREADY_PAUSED) and story.is_foreign(entry):
+        phrases.append(f"from another process ({entry.source})")
     return _Row(label, ", ".join(phrases))
 
 
-def _describe_other_ids(payload: EventPayload, data: TurnData) -> Iterator[str]:
+def _describe_other_ids(payload: Payload, story: Story) -> Iterator[str]:
     """Yield the ids that belong to another turn, hand or player."""
-    for key in _ID_FIELDS:
-        if key in payload and payload[key] != data[key]:
-            yield f"{key.removesuffix('_id')} {payload[key]}"
+    pairs = {
+        "turn": (payload.turn_id, story.turn_id),
+        "hand": (payload.hand_id, story.hand_id),
+        "player": (payload.player_id, story.player_id),
+    }
+    for name, (id_, own_id) in pairs.items():
+        if id_ not in (None, own_id):
+            yield f"{name} {id_}"
 
 
-def _describe_payload(event: EventEntry, data: TurnData) -> Iterator[str]:
-    payload = event["payload"]
-    fields = {name: value for name, value in payload.items() if name not in _ID_FIELDS}
-    match event["type"]:
-        case "turn.started" if fields:
+def _describe_payload(event: Event, stored: Json, story: Story) -> Iterator[str]:
+    payload = event.payload
+    match event.type:
+        case "turn.started" if payload.turn_seconds is not None:
             yield from _describe_start(payload)
         case "turn.acted":
-            yield payload.get("action", "unspecified action")
-            if card := payload.get("card"):
-                yield card
-            yield _format_origin(payload["by"], data)
-        case _ if event["transition_id"] in (ALREADY_PAUSED, ALREADY_LEFT):
-            yield f"since {format_time_of_day(event['effective_time'])}"
+            yield from _describe_action(payload, story)
+        case _ if event.transition_id in (ALREADY_PAUSED, ALREADY_LEFT):
+            yield f"since {format_time_of_day(event.effective_time)}"
         case "turn.extended":
-            yield f"by {payload['seconds']:g} s"
+            yield f"by {payload.seconds:g} s"
         case "card.chosen":
             yield _format_choice(event)
         case "player.connected" | "player.disconnected":
-            yield f"session {payload['session_id']}"
-            if payload.get("sole"):
+            yield f"session {payload.session_id}"
+            if payload.sole:
                 yield "replaces all other sessions"
-            if "reason" in payload:
-                yield payload["reason"]
+            if payload.reason:
+                yield payload.reason
         case _:
-            yield from (f"{name} {value}" for name, value in fields.items())
+            yield from (
+                f"{name} {value}" for name, value in stored.items() if name not in _ID_FIELDS
+            )
 
 
-def _format_choice(event: EventEntry) -> str:
-    if event["transition_id"] == Admission.CARD_CHOSEN_IN_ADVANCE.id:
+def _format_choice(event: Event) -> str:
+    if event.transition_id == Admission.CARD_CHOSEN_IN_ADVANCE.id:
         # The choice is for a later discard, so its card is not in this turn's record.
         return "in advance"
-    text = event["payload"].get("card", "not a card of this discard") or "choice withdrawn"
-    if event["transition_id"] == CHOICE_NOT_COUNTED:
+    card = event.payload.card
+    text = "not a card of this discard" if card is UNSET else card or "choice withdrawn"
+    if event.transition_id == CHOICE_NOT_COUNTED:
         return f"{text}, after the timer had started"
-    if event["transition_id"] == ALREADY_CHOSEN:
+    if event.transition_id == ALREADY_CHOSEN:
         return f"{text}, in advance"
     return text
 
 
-def _format_origin(by: str, data: TurnData) -> str:
-    if by == "fallback" and find_ending(data["entries"]).uncovered in NOT_COVERED:
-        return "the engine's own timeout"
-    return _ACTION_ORIGINS[by]
+def _describe_action(payload: Payload, story: Story) -> Iterator[str]:
+    yield payload.action or "unspecified action"
+    if payload.card:
+        yield payload.card
+    if payload.by == "fallback" and story.ending.uncovered in NOT_COVERED:
+        yield "the engine's own timeout"
+    elif payload.by:
+        yield _ACTION_ORIGINS[payload.by]
 
 
-def _describe_start(payload: EventPayload) -> Iterator[str]:
-    yield f"{payload['turn_seconds']:g} s to act"
-    if payload.get("time_bank_seconds"):
-        yield f"time bank {payload['time_bank_seconds']:g} s"
-    if payload["kind"] != "betting":
-        yield payload["kind"].replace("_", "-")
-    if "to_call" in payload:
-        voluntary = payload.get("contributed_voluntarily")
+def _describe_start(payload: Payload) -> Iterator[str]:
+    yield f"{payload.turn_seconds:g} s to act"
+    if payload.time_bank_seconds:
+        yield f"time bank {payload.time_bank_seconds:g} s"
+    if payload.kind != "betting":
+        yield payload.kind.replace("_", "-")
+    if payload.to_call is not None:
+        voluntary = payload.contributed_voluntarily
         note = "" if voluntary is None else f" ({voluntary} voluntarily)"
-        yield f"{payload['to_call']} to call"
-        yield f"put in {payload['contributed']}{note}"
-        yield f"pot {' + '.join(map(str, payload['pots']))}"
-        yield f"big blind {payload['big_blind']}"
-    if "chosen" in payload:
-        yield f"{payload['chosen']} selected"
+        yield f"{payload.to_call} to call"
+        yield f"put in {payload.contributed}{note}"
+        yield f"pot {' + '.join(map(str, payload.pots))}"
+        yield f"big blind {payload.big_blind}"
+    if payload.chosen:
+        yield f"{payload.chosen} selected"
 
 
-def _format_transition(entry: TransitionEntry) -> str:
-    if entry["to"] in {State.IDLE, State.AUTO_ACTION}:
-        return entry["reason"] or ""
-    until = entry["until"]
+def _format_transition(entry: Transition) -> str:
+    if entry.to in {State.IDLE, State.AUTO_ACTION}:
+        return entry.reason or ""
+    until = entry.until
     if until is None:
         return "paused"
-    remaining = format_duration(elapsed(entry["at"], until))
+    remaining = format_duration(elapsed(entry.at, until))
     return f"until {format_time_of_day(until)} ({remaining} left)"
 
 
-def _format_allowances(entry: TransitionEntry | DecisionEntry) -> str:
+def _format_allowances(entry: Transition | Decision) -> str:
     details = ""
-    if "budget_left_ms" in entry:
-        details += f", grace budget {format_duration(entry['budget_left_ms'] * MILLISECOND)}"
-    if entry["kind"] == "decision" and "protection_left" in entry:
-        details += f", {pluralize(entry['protection_left'], 'all-in protection')} left"
+    if entry.budget_left_ms is not None:
+        details += f", grace budget {format_duration(entry.budget_left_ms * MILLISECOND)}"
+    if isinstance(entry, Decision) and entry.protection_left is not None:
+        details += f", {pluralize(entry.protection_left, 'all-in protection')} left"
     return details
 
 
-def _format_advice(entry: AdviceEntry) -> str:
+def _format_advice(entry: Advice) -> str:
     advice = {"sit_out": "sit the player out", "vacate": "vacate the seat"}
-    when = " after this hand" if entry["when"] == "hand_end" else ""
+    when = " after this hand" if entry.when == "hand_end" else ""
     return (
-        f"{advice.get(entry['advice'], entry['advice'])}{when}"
-        f" ({pluralize(entry['decisions'], 'automatic decision')}"
-        f" in {pluralize(entry['hands'], 'hand')})"
+        f"{advice.get(entry.advice, entry.advice)}{when}"
+        f" ({pluralize(entry.decisions, 'automatic decision')}"
+        f" in {pluralize(entry.hands, 'hand')})"
     )
 
 
-def format_decision(decision: Decision) -> str:
+def format_decision(decision: PublishedDecision) -> str:
     """Format a decision and the engine's response on one line."""
     data = decision.event["data"]
     action = _format_action(data["action"], data.get("card"))
     summary = f"{action} ({data['rule']})  {_format_response(decision.ending)}"
-    if decision.is_played_again:
+    if decision.story and decision.story.replay:
         summary += ", then played again"
     notes = [f"policy {data['policy']['name']}", f"decided {format_lateness(data['late_ms'])}"]
     if decision.late_disconnect is not None:
@@ -416,26 +429,26 @@ def _format_response(ending: Ending) -> str:
     return unapplied
 
 
-def summarize_decisions(decisions: list[Decision]) -> str:
+def summarize_decisions(decisions: list[PublishedDecision]) -> str:
     """Format the number of decisions, and how many no engine has responded to."""
     unapplied = [decision for decision in decisions if decision.is_unapplied]
     return f"{pluralize(len(decisions), 'decision')}, {len(unapplied)} unapplied"
 
 
-def format_moved_deadline(change: Event) -> str:
+def format_moved_deadline(change: Json) -> str:
     """Format the `seat.changed` message for a moved deadline on one line."""
     data = change["data"]
     summary = _format_new_deadline(data["until"])
     return _format_list_item(change["time"], data, summary, f"state {data['to']}")
 
 
-def summarize_moved_deadlines(changes: list[Event]) -> str:
+def summarize_moved_deadlines(changes: list[Json]) -> str:
     """Format the number of moved deadlines and of affected tables."""
     tables = {change["data"]["table_id"] for change in changes}
     return f"{pluralize(len(changes), 'deadline')} moved at {pluralize(len(tables), 'table')}"
 
 
-def _format_list_item(time: str, data: Event, summary: str, *notes: str) -> str:
+def _format_list_item(time: str, data: Json, summary: str, *notes: str) -> str:
     ids = f"turn {data['turn_id']}, hand {data['hand_id']}, player {data['player_id']}"
     return escape_unprintable(
         f"{time[:10]} {format_time_of_day(time)}  {data['table_id']}/{data['seat']}"

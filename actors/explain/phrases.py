@@ -5,21 +5,20 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from actors.contract.audit import (
-    CutOffEntry,
-    DecisionEntry,
-    LateDisconnectEntry,
-    LateReconnectEntry,
-    OutageEntry,
-    Session,
-    TurnData,
+    LOST,
+    REFUSED,
 )
-from actors.explain.connection import is_leave
 from actors.explain.ending import Ending
-from actors.explain.entries import select_events
-from actors.explain.facts import elapsed
-from actors.timeline.late_reports import TOO_LATE
-from actors.timeline.timeline import LOST, REFUSED, session_digest
-from statecharts.base.digests import digest64
+from actors.explain.record import (
+    CutOff,
+    Decision,
+    LateDisconnect,
+    LateReconnect,
+    Outage,
+    Session,
+    elapsed,
+)
+from actors.explain.story import Story
 from statecharts.base.formatting import format_duration, format_time_of_day
 from statecharts.base.states import Trigger
 from statecharts.base.time import MILLISECOND, SECOND
@@ -33,6 +32,11 @@ def format_applied(ending: Ending) -> str:
     return f" ({' '.join(words)})"
 
 
+TOO_LATE: Mapping[str, str] = {
+    "grace": "too late for a grace period",
+    "protection": "too late for all-in protection",
+    "nothing": "after the turn had timed out",
+}
 COVERAGE_SUBJECTS = {"format": "game format", "kind": "kind of turn", "variant": "poker variant"}
 UNCOVERED_REASONS: Mapping[str, str] = {
     **{
@@ -46,58 +50,52 @@ UNCOVERED_REASONS: Mapping[str, str] = {
 }
 
 
-def session_ids(data: TurnData) -> dict[str, str]:
-    """Map digests to session ids. An id is known only if an event in the turn contains it."""
-    payloads = (event.get("payload", {}) for event in select_events(data["entries"]))
-    ids = (payload.get("session_id") for payload in payloads)
-    return {session_digest(digest64(id_)): id_ for id_ in ids if id_}
-
-
-def session_name(data: TurnData, session: Session) -> str:
+def session_name(story: Story, session: Session) -> str:
     """Return a session's id or, if that is unknown, `#` and the start of its digest."""
-    digest = session["session"]
-    return session_ids(data).get(digest, f"#{digest[:8]}")
+    digest = session.digest
+    return story.connection.session_ids.get(digest, f"#{digest[:8]}")
 
 
-def describe_late_disconnect(entry: LateDisconnectEntry) -> str:
+def describe_late_disconnect(entry: LateDisconnect) -> str:
     """State the last contact with a player, and how late their disconnect was reported."""
-    time = entry["disconnected_at"]
-    delay = f"{elapsed(time, entry['at']) / SECOND:.1f} s"
-    consequence = TOO_LATE[entry["missed"]]
-    if is_leave(entry):
-        time = format_time_of_day(time)
-        return f"left the table at {time}, reported {delay} later, {consequence}"
-    change = "became unreachable" if entry["trigger"] == Trigger.GATEWAY_EXPIRED else "disconnected"
+    time = entry.disconnected_at
+    delay = f"{elapsed(time, entry.at) / SECOND:.1f} s"
+    consequence = TOO_LATE[entry.missed]
+    if entry.is_leave:
+        return (
+            f"left the table at {format_time_of_day(time)}, reported {delay} later, {consequence}"
+        )
+    change = "became unreachable" if entry.trigger == Trigger.GATEWAY_EXPIRED else "disconnected"
     last_contact = f"the last contact at {format_time_of_day(time)}"
     return f"{change} after {last_contact}, reported {delay} later, {consequence}"
 
 
-def describe_late_reconnect(entry: LateReconnectEntry) -> str:
+def describe_late_reconnect(entry: LateReconnect) -> str:
     """State when a player reconnected, and how late that was reported."""
-    time = entry["reconnected_at"]
-    delay = f"{elapsed(time, entry['at']) / SECOND:.1f} s"
+    time = entry.reconnected_at
+    delay = f"{elapsed(time, entry.at) / SECOND:.1f} s"
     return f"reconnected at {format_time_of_day(time)}, reported {delay} later"
 
 
-def format_late_arrival(arrival: str, decision: DecisionEntry) -> str:
+def format_late_arrival(arrival: str, decision: Decision) -> str:
     """Format an arrival time, and how long after a decision's deadline it was."""
-    delay = elapsed(decision["deadline"], arrival)
+    delay = elapsed(decision.deadline, arrival)
     duration = "less than 1 ms" if 0 <= delay < MILLISECOND else format_duration(delay)
     return f"at {format_time_of_day(arrival)}, {duration} after the deadline"
 
 
-def describe_stop(entry: CutOffEntry) -> str:
+def describe_stop(entry: CutOff) -> str:
     """State how long a turn's clock stops for a player who was cut off, and from when."""
-    length = format_duration(entry["stop_ms"] * MILLISECOND)
-    return f"for {length} from {format_time_of_day(entry['start'])}"
+    length = format_duration(entry.stop_ms * MILLISECOND)
+    return f"for {length} from {format_time_of_day(entry.start)}"
 
 
-def describe_outage(entry: OutageEntry) -> str:
+def describe_outage(entry: Outage) -> str:
     """State what an outage entry did to the turn's clock."""
-    length = elapsed(entry["start"], entry["end"])
+    length = elapsed(entry.start, entry.end)
     if length < 0:
         return f"the service's clock was set back by {format_duration(-length)}"
-    interval = format_interval(entry["start"], entry["end"])
+    interval = format_interval(entry.start, entry.end)
     return f"a service outage or handover stopped the turn's clock {interval}"
 
 

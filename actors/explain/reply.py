@@ -1,6 +1,6 @@
 """Write the reply to a player who asks why an action was taken for them.
 
-Like the operator's explanation in `answer`, the reply depends only on the turn's audit record, and
+Like the operator's explanation in `answer`, the reply depends only on the turn's `Story`, and
 follows the rules in that module's docstring. The module `ending` defines the terms used here.
 """
 
@@ -8,42 +8,25 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from actors.contract.audit import DecisionEntry, LateDisconnectEntry, Replay, TurnData
-from actors.explain.connection import (
-    LateChange,
-    find_interruptions,
-    find_last_contact,
-    find_last_return,
-    find_late_change,
-    find_late_disconnect,
-    find_leave,
-    find_uncertain_disconnect,
-    had_left,
-    is_leave,
-    with_last_contact,
+from actors.contract.audit import (
+    NOT_COVERED,
 )
-from actors.explain.ending import Ending, How, find_ending
-from actors.explain.entries import find_opening, is_start_lost, select_events
-from actors.explain.facts import (
+from actors.explain.ending import Ending, How
+from actors.explain.phrases import (
+    TOO_LATE,
+    format_applied,
+)
+from actors.explain.record import (
     HIDDEN_CARD,
     HIDDEN_OTHER_CARD,
+    CutOff,
+    Decision,
+    LateDisconnect,
+    Link,
     elapsed,
-    find_bank_charge,
-    find_earlier_disconnect,
-    find_late_choice,
-    find_start,
-    find_unmatched_choice,
-    get_facts,
-    has_no_session,
-    is_foreign,
-    is_outdated,
-    select_adjustments,
-    was_paused,
 )
-from actors.explain.phrases import format_applied
-from actors.explain.stops import NOTABLE_DURATION, Stops, measure_stops
-from actors.timeline.late_reports import TOO_LATE
-from actors.timeline.timeline import NOT_COVERED
+from actors.explain.stops import NOTABLE_DURATION, Stops
+from actors.explain.story import Story
 from statecharts.base.formatting import escape_unprintable
 from statecharts.base.states import Trigger
 from statecharts.base.time import MILLISECOND, SECOND
@@ -83,40 +66,41 @@ _ACTION_NAMES: Mapping[str, str] = {
 _REPORTED_ABSENT = "When your turn started, our records did not show you as connected"
 
 
-def write_reply(data: TurnData) -> str | None:
+def write_reply(story: Story) -> str | None:
     """Return a message that states the hand, the times, the outcome and any fault of the operator.
 
     Args:
-        data: The `data` of the turn's audit record.
+        story: The turn.
 
     Returns:
         Text that is safe to print, or None if the record shows nothing that a player may dispute.
     """
-    if data["facts"] is None:
+    if story.recorded_facts is None:
         return None
-    ending = find_ending(data["entries"])
+    ending = story.ending
     if ending.how is How.PLAYER:
-        sentences = list(_explain_own_action(data, ending))
+        sentences = list(_explain_own_action(story))
     else:
-        sentences = _explain_timeout(data, ending)
+        sentences = _explain_timeout(story)
     if not sentences:
         return None
-    return escape_unprintable(" ".join([*_introduce_turn(data), *sentences]))
+    return escape_unprintable(" ".join([*_introduce_turn(story), *sentences]))
 
 
-def _explain_own_action(data: TurnData, ending: Ending) -> Iterator[str]:
+def _explain_own_action(story: Story) -> Iterator[str]:
     """Describe a turn in which the player acted, unless nothing about it needs explaining."""
-    if replay := data.get("replay"):
+    if replay := story.replay:
         yield _describe_replay(replay)
-    elif "replay_of" in data or find_bank_charge(data, ending):
-        yield from _describe_interruption(data, ending)
-        yield f"You acted{_format_applied(ending)} at {_format_time(ending.at)}."
-        yield from _describe_time_bank(data, ending)
+    elif story.replay_of or story.bank_use:
+        yield from _describe_interruption(story)
+        yield f"You acted{_format_applied(story.ending)} at {_format_time(story.ending.at)}."
+        yield from _describe_time_bank(story)
 
 
-def _explain_timeout(data: TurnData, ending: Ending) -> list[str]:
+def _explain_timeout(story: Story) -> list[str]:
     """Describe a turn in which the player did not act, unless it had no automatic action."""
-    outcome = _describe_outcome(data, ending)
+    ending = story.ending
+    outcome = _describe_outcome(story)
     if not outcome:
         return []
 
@@ -124,33 +108,33 @@ def _explain_timeout(data: TurnData, ending: Ending) -> list[str]:
     sentences: list[str] = []
     # State the durations only if the engine did not hold the decision. The service's totals do not
     # include the hold, so they would be too short.
-    if decision and not ending.is_held:
-        sentences += _describe_time(data, decision)
+    if decision and not ending.is_delayed:
+        sentences += _describe_time(story, decision)
     if decision:
-        sentences += _describe_stops(data, ending, decision)
-    sentences += _describe_adjustments(data, ending)
+        sentences += _describe_stops(story)
+    sentences += _describe_adjustments(story)
     if ending.uncovered:
-        sentences += _describe_uncovered_interruption(data, ending)
+        sentences += _describe_uncovered_interruption(story)
     else:
-        sentences += _describe_interruption(data, ending)
-    if uncertain := list(_describe_uncertain_disconnect(data, ending)):
+        sentences += _describe_interruption(story)
+    if uncertain := list(_describe_uncertain_disconnect(story)):
         # State the outcome first. The disconnect may have followed it, and would read as its cause
         # if it were mentioned earlier.
         sentences.append(outcome)
         sentences += uncertain
-        sentences += _describe_return(data, ending)
+        sentences += _describe_return(story)
     else:
-        sentences += _describe_connection(data, ending)
-        sentences += _describe_return(data, ending)
+        sentences += _describe_connection(story)
+        sentences += _describe_return(story)
         sentences.append(outcome)
-    if "replay" not in data:
+    if not story.replay:
         sentences += _describe_cancellation(ending)
-    sentences += _describe_uncounted_choice(data, ending)
-    sentences += _describe_return_after_closing(data, ending)
-    sentences += _describe_time_bank(data, ending)
+    sentences += _describe_uncounted_choice(story)
+    sentences += _describe_return_after_closing(story)
+    sentences += _describe_time_bank(story)
 
     if decision:
-        sentences += _describe_faults(data, ending)
+        sentences += _describe_faults(story)
     if ending.uncovered in NOT_COVERED:
         sentences.append("Our disconnection rules do not apply to this game or kind of turn.")
     elif ending.how is How.FALLBACK or (ending.uncovered and not ending.is_shadow):
@@ -172,35 +156,35 @@ def _format_seconds(microseconds: int) -> str:
     return f"{seconds:g} s"
 
 
-def _introduce_turn(data: TurnData) -> Iterator[str]:
-    start = find_start(data)
+def _introduce_turn(story: Story) -> Iterator[str]:
+    start = story.start
     time = f"{_format_time(start)} UTC on {start[:10]}"
-    if is_start_lost(data["entries"]):
-        yield f"Your turn in hand {data['hand_id']} ended at {time}."
+    if story.is_start_lost:
+        yield f"Your turn in hand {story.hand_id} ended at {time}."
     else:
-        yield f"Your turn in hand {data['hand_id']} started at {time}."
-    if "replay_of" in data:
+        yield f"Your turn in hand {story.hand_id} started at {time}."
+    if story.replay_of:
         yield "It was played again in place of an earlier turn, whose fold did not stand."
 
 
-def _describe_time(data: TurnData, decision: DecisionEntry) -> Iterator[str]:
-    if find_start(data) != data["started_at"]:
-        time = _format_time(data["started_at"])
-        delay = _format_seconds(elapsed(find_start(data), data["started_at"]))
+def _describe_time(story: Story, decision: Decision) -> Iterator[str]:
+    if story.start != story.started_at:
+        time = _format_time(story.started_at)
+        delay = _format_seconds(elapsed(story.start, story.started_at))
         yield f"Because of a delay of {delay} on our side, your clock started only at {time}."
 
-    facts = get_facts(data)
-    deadline = _format_time(decision["deadline"])
-    allowed = f"You had {_format_seconds(facts['turn_time_ms'] * MILLISECOND)} to act"
-    wait = (facts["elapsed_ms"] - facts["turn_time_ms"]) * MILLISECOND
+    facts = story.facts
+    deadline = _format_time(decision.deadline)
+    allowed = f"You had {_format_seconds(facts.turn_time_ms * MILLISECOND)} to act"
+    wait = (facts.elapsed_ms - facts.turn_time_ms) * MILLISECOND
     if wait >= NOTABLE_DURATION:
         yield f"{allowed}, and we waited another {_format_seconds(wait)}, until {deadline}."
     else:
         yield f"{allowed}, and your turn ended at {deadline}."
 
 
-def _describe_time_bank(data: TurnData, ending: Ending) -> Iterator[str]:
-    charge = find_bank_charge(data, ending)
+def _describe_time_bank(story: Story) -> Iterator[str]:
+    charge = story.bank_use
     if charge is None:
         return
     used = _format_seconds(charge.used)
@@ -210,65 +194,65 @@ def _describe_time_bank(data: TurnData, ending: Ending) -> Iterator[str]:
         yield f"This turn used {used} of your time bank."
 
 
-def _describe_stops(data: TurnData, ending: Ending, decision: DecisionEntry) -> Iterator[str]:
+def _describe_stops(story: Story) -> Iterator[str]:
     """State for how long the turn's clock was stopped, and why.
 
     With the durations from `_describe_time`, these add up to the time from the start to the
     deadline.
     """
-    stops = measure_stops(data, decision)
+    stops = story.stops
     length = _format_seconds(sum(stops.outages))
     if len(stops.outages) > 1:
         yield f"Outages on our side stopped your clock for {length} in all, which did not count."
     elif stops.outages:
         yield f"An outage on our side stopped your clock for {length}, which did not count."
 
-    for entry in data["entries"]:
-        if entry["kind"] == "cut_off" and stops.cut_off:
+    for entry in story.select(CutOff):
+        if stops.cut_off:
             length = _format_seconds(stops.cut_off)
-            start = _format_time(max(entry["start"], data["started_at"]))
+            start = _format_time(max(entry.start, story.started_at))
             yield f"To give you time to come back, we stopped your clock for {length} from {start}."
 
     if stops.late_resumes:
         length = _format_seconds(stops.late_resumes)
         yield f"A delay on our side stopped your clock for {length}, which did not count."
     if stops.rest >= NOTABLE_DURATION:
-        yield _describe_pauses(data, ending, stops)
+        yield _describe_pauses(story, stops)
     if stops.set_back:
         yield f"Our time of day was set back by {_format_seconds(stops.set_back)} during your turn."
 
 
-def _describe_pauses(data: TurnData, ending: Ending, stops: Stops) -> str:
+def _describe_pauses(story: Story, stops: Stops) -> str:
     length = _format_seconds(stops.rest)
     if stops.cut_off is None:
         cause = "Your clock was stopped to give you time to come back, and for any table pause"
-    elif was_paused(data["entries"]):
+    elif story.was_paused:
         cause = "The table was paused"
     else:
         cause = "Your clock was stopped"
 
-    if ending.is_held:
+    if story.ending.is_delayed:
         # Give no length, because it would not include a pause that was reported after the decision.
         return f"{cause} during your turn."
     return f"{cause}, so another {length} did not count."
 
 
-def _describe_adjustments(data: TurnData, ending: Ending) -> Iterator[str]:
-    adjustments = select_adjustments(data, ending)
-    types = {event["type"] for event in adjustments if not is_foreign(event, data)}
+def _describe_adjustments(story: Story) -> Iterator[str]:
+    adjustments = story.adjustments
+    types = {event.type for event in adjustments if not story.is_foreign(event)}
     if Trigger.TABLE_PAUSED in types:
         yield "The table was paused during your turn."
     if Trigger.TURN_EXTENDED in types:
         yield "Your turn was extended."
 
 
-def _describe_uncovered_interruption(data: TurnData, ending: Ending) -> Iterator[str]:
+def _describe_uncovered_interruption(story: Story) -> Iterator[str]:
     """Describe the last interruption, and any other that was the operator's fault."""
-    interruptions = list(find_interruptions(data, ending))
-    if find_uncertain_disconnect(data, ending):
+    interruptions = story.connection.interruptions
+    if story.connection.uncertain_disconnect:
         # The disconnect may have happened after the turn had ended, so do not describe it as an
         # interruption of the turn.
-        interruptions = [item for item in interruptions if not ending.precedes(item.until)]
+        interruptions = [item for item in interruptions if not story.ending.precedes(item.until)]
     for interruption in interruptions:
         text = "Our contact with you was interrupted"
         if interruption.by_operator:
@@ -276,104 +260,94 @@ def _describe_uncovered_interruption(data: TurnData, ending: Ending) -> Iterator
         elif interruption is not interruptions[-1]:
             continue
 
-        if not ending.precedes(interruption.until):
+        if not story.ending.precedes(interruption.until):
             yield f"{text}, and resumed at {_format_time(interruption.until)}."
-        elif not find_late_disconnect(data, ending):
+        elif not story.connection.late_disconnect:
             # If the disconnect was reported late, `_describe_connection` describes it instead.
             yield f"{text}."
 
 
-def _describe_interruption(data: TurnData, ending: Ending) -> Iterator[str]:
+def _describe_interruption(story: Story) -> Iterator[str]:
     """Describe an absence from which the player had returned when their time ran out."""
-    facts = get_facts(data)
-    if facts["presence"] != Presence.CONNECTED:
+    ending = story.ending
+    facts = story.facts
+    if facts.presence != Presence.CONNECTED:
         return
-    if data["omitted_entries"]:  # The latest return may have been omitted.
-        if facts["disconnects"] and ending.awaited_decision:
+    if story.omitted_entries:  # The latest return may have been omitted.
+        if facts.disconnects and ending.awaited_decision:
             yield "Our contact with you was interrupted for part of the turn."
         return
 
-    entries = data["entries"]
-    if ending.decision:
-        entries = entries[: entries.index(ending.decision) + 1]
-    last = find_last_return(entries)
-    if last is None or ending.precedes(last["effective_time"]):
+    last = story.connection.last_return
+    if last is None or ending.precedes(last.effective_time):
         return
 
-    time = _format_time(last["effective_time"])
-    shows_loss = any(event.get("connected") is False for event in select_events(entries))
-    was_absent = facts["disconnects"] or shows_loss
-    if was_absent and not shows_loss and _started_without_session(data):
+    time = _format_time(last.effective_time)
+    shows_loss = story.connection.shows_loss
+    was_absent = facts.disconnects or shows_loss
+    if was_absent and not shows_loss and story.connection.started_without_session:
         yield f"{_REPORTED_ABSENT}, and you connected at {time}."
-    elif was_absent and had_left(data, last["effective_time"]):
+    elif was_absent and story.connection.had_left(last.effective_time):
         yield f"You had left the table, and returned at {time}."
     elif was_absent:
         # Write "our contact", and not "your connection". If only the gateway's link to the broker
         # failed, the player's own connection stayed open.
         yield f"Our contact with you was interrupted, and resumed at {time}."
-    elif facts["reconnects"]:
+    elif facts.reconnects:
         # No disconnect was reported, and the player may only have opened a second tab. So do not
         # claim that there was an interruption.
         yield f"You reconnected at {time}."
 
 
-def _started_without_session(data: TurnData) -> bool:
-    """Return whether the player counted as absent at first only because the engine reported so."""
-    opening = find_opening(data["entries"])
-    if opening is None or opening["payload"].get("connected") is not False:
-        return False
-    has_session = any(session["status"] != "gone" for session in data["sessions"])
-    return not has_session and get_facts(data)["disconnected_at"] is None
-
-
-def _describe_connection(data: TurnData, ending: Ending) -> Iterator[str]:
-    facts = get_facts(data)
-    late = find_late_disconnect(data, ending)
-    if left_at := find_leave(data, ending):
+def _describe_connection(story: Story) -> Iterator[str]:
+    ending = story.ending
+    facts = story.facts
+    late = story.connection.late_disconnect
+    if left_at := story.connection.left_at:
         yield f"You left the table at {_format_time(left_at)}."
-    elif time := find_earlier_disconnect(data, ending):
-        is_silent = facts["presence"] == Presence.UNKNOWN
-        yield _describe_loss(data, time, facts["lost_to_gateway"], is_silent)
-    elif facts["presence"] == Presence.DISCONNECTED and facts["disconnected_at"] is None:
+    elif time := story.connection.lost_at:
+        is_silent = facts.presence == Presence.UNKNOWN
+        yield _describe_loss(story, time, facts.lost_to_gateway, is_silent)
+    elif facts.presence == Presence.DISCONNECTED and facts.disconnected_at is None:
         # No gateway reported a session, so there was no contact to lose. The player may have been
         # at the table all the same, if their gateway failed to report them.
         yield f"{_REPORTED_ABSENT}."
-        if has_no_session(data) and not _find_return(data):
+        if story.connection.has_no_session and not story.connection.late_reconnect:
             yield "We have no record of a connection from you at this seat."
-    elif late and is_leave(late):
-        yield f"You left the table at {_format_time(late['disconnected_at'])}."
+    elif late and late.is_leave:
+        yield f"You left the table at {_format_time(late.disconnected_at)}."
     elif ending.is_engine_timed and late:
-        is_silent = late["trigger"] == Trigger.GATEWAY_EXPIRED
-        yield _describe_loss(data, late["disconnected_at"], late["by_operator"], is_silent)
-    elif ending.is_held and is_outdated(data):
-        change = find_late_change(data)
+        is_silent = late.trigger == Trigger.GATEWAY_EXPIRED
+        yield _describe_loss(story, late.disconnected_at, late.by_operator, is_silent)
+    elif ending.is_delayed and story.is_outdated:
+        change = story.connection.late_change
         if change and not change.is_return and change.time < ending.at:
             loss = "You left the table"
             time = change.time
             if change.trigger != LEFT:
                 loss = "Our last contact with you was"
-                time = find_last_contact(data, time)
+                time = story.connection.find_last_contact(time)
             yield (
                 f"{loss} at {_format_time(time)}, but because"
                 " of a delay on our side our disconnection rules were not applied."
             )
 
 
-def _describe_uncertain_disconnect(data: TurnData, ending: Ending) -> Iterator[str]:
-    disconnect = find_uncertain_disconnect(data, ending)
+def _describe_uncertain_disconnect(story: Story) -> Iterator[str]:
+    disconnect = story.connection.uncertain_disconnect
     if disconnect is None:
         return
     yield f"Our last contact with you was at {_format_time(disconnect.since)}."
     yield "We cannot tell whether your connection ended before or after your turn did."
     if disconnect.by_operator:
         yield "That it ended was our fault, not yours."
-    late = find_late_disconnect(data, ending)
-    if ending.awaited_decision and late and late["missed"] != "nothing":
-        yield f"If it ended before, we noticed it {TOO_LATE[late['missed']]}, which was our fault."
+    late = story.connection.late_disconnect
+    if story.ending.awaited_decision and late and late.missed != "nothing":
+        yield f"If it ended before, we noticed it {TOO_LATE[late.missed]}, which was our fault."
 
 
-def _describe_loss(data: TurnData, date: str, by_operator: bool, is_silent: bool) -> str:
-    at = _format_time(find_last_contact(data, date))
+def _describe_loss(story: Story, date: str, by_operator: bool, is_silent: bool) -> str:
+    at = _format_time(story.connection.find_last_contact(date))
     if by_operator:
         # Write "lost contact", because the player's own connection may have stayed open.
         # For a silent gateway, the time is that of the last heartbeat that the service read. If an
@@ -383,30 +357,23 @@ def _describe_loss(data: TurnData, date: str, by_operator: bool, is_silent: bool
     return f"You were disconnected after our last contact with you at {at}."
 
 
-def _find_return(data: TurnData) -> LateChange | None:
-    """Return a reconnect that was unknown to the decision."""
-    late = find_late_change(data)
-    if late and late.trigger == Trigger.PLAYER_CONNECTED:
-        return late
-    return None
-
-
-def _describe_return(data: TurnData, ending: Ending) -> Iterator[str]:
-    reconnect = _find_return(data)
+def _describe_return(story: Story) -> Iterator[str]:
+    ending = story.ending
+    reconnect = story.connection.late_reconnect
     if reconnect is None:
         return
 
     time = _format_time(reconnect.time)
     decision = ending.awaited_decision
-    if decision and reconnect.time <= decision["deadline"]:
-        lead = elapsed(reconnect.time, decision["deadline"])
+    if decision and reconnect.time <= decision.deadline:
+        lead = elapsed(reconnect.time, decision.deadline)
         delay = elapsed(reconnect.time, reconnect.arrival)
         yield (
             f"You reconnected at {time}, {_format_seconds(lead)} before the deadline, but because"
             f" of a delay on our side we noticed it only {_format_seconds(delay)} later."
         )
         yield "That delay was our fault, not yours."
-    elif decision and not ending.is_held:
+    elif decision and not ending.is_delayed:
         # Add "after the deadline", because the reply shows whole seconds, in which the two times
         # may look equal.
         yield f"You reconnected at {time}, after the deadline."
@@ -414,22 +381,23 @@ def _describe_return(data: TurnData, ending: Ending) -> Iterator[str]:
         yield f"You reconnected at {time}."
 
 
-def _describe_return_after_closing(data: TurnData, ending: Ending) -> Iterator[str]:
+def _describe_return_after_closing(story: Story) -> Iterator[str]:
     """Describe the player's first return after the engine had ended the turn by itself."""
+    ending = story.ending
     if ending.awaited_decision:
         return
-    for interruption in find_interruptions(data, ending):
+    for interruption in story.connection.interruptions:
         if ending.precedes(interruption.until):
             time = _format_time(interruption.until)
             yield f"Our contact with you resumed at {time}, after the deadline."
             return
-    reconnect = _find_return(data)
+    reconnect = story.connection.late_reconnect
     if reconnect and ending.precedes(reconnect.time):
         yield f"You reconnected at {_format_time(reconnect.time)}, after the deadline."
 
 
-def _describe_uncounted_choice(data: TurnData, ending: Ending) -> Iterator[str]:
-    choice = find_late_choice(data, ending)
+def _describe_uncounted_choice(story: Story) -> Iterator[str]:
+    choice = story.late_choice
     if choice and not choice.is_discarded:
         yield (
             f"Your choice at {_format_time(choice.time)} {choice.verdict}: if you are away when the"
@@ -458,49 +426,56 @@ def _format_applied(ending: Ending) -> str:
     return format_applied(ending._replace(action=action, card=_visible_card(ending)))
 
 
-def _describe_applied(data: TurnData, ending: Ending, decision: DecisionEntry) -> str:
-    end = ending.at if ending.is_held else decision["deadline"]
-    reconnect = _find_return(data)
+def _is_known(decision: Decision) -> bool:
+    """Return whether this release has the words for a decision. A later one may have made it."""
+    return decision.rule in RATIONALES and decision.action in _OUTCOMES
+
+
+def _describe_applied(story: Story, decision: Decision) -> str:
+    ending = story.ending
+    end = ending.at if ending.is_delayed else decision.deadline
+    reconnect = story.connection.late_reconnect
     returned_in_time = reconnect is not None and reconnect.time <= end
-    is_back = get_facts(data)["presence"] == Presence.CONNECTED or returned_in_time
-    choice = find_late_choice(data, ending)
+    is_back = story.facts.presence == Presence.CONNECTED or returned_in_time
+    choice = story.late_choice
 
     # Do not use the rule's standard sentence if the engine discarded a different card, or if the
     # player was back. That sentence would name the wrong card, or claim that contact was lost.
-    if ending.has_other_card or (is_back and decision["rule"] not in RULES_FOR_ANY_PRESENCE):
+    if ending.has_other_card or (is_back and decision.rule not in RULES_FOR_ANY_PRESENCE):
         card = _visible_card(ending)
-        outcome = f"{card} was discarded" if card else _OUTCOMES[decision["action"]]
+        outcome = f"{card} was discarded" if card else _OUTCOMES[decision.action]
         text = f"When your time ran out, {outcome}."
     elif choice and choice.is_discarded:
         text = "When your time ran out, the card that you had chosen was discarded."
-    elif find_unmatched_choice(data):
+    elif story.unmatched_choice:
         # Admit no fault, because a gateway may pass on any card that a player's app sends.
         card = "your rightmost card"
-        if decision["rule"] == Rule.CHOSEN_CARD:
+        if decision.rule == Rule.CHOSEN_CARD:
             card = "the card that you had chosen earlier"
         text = (
             "We received your choice of a card, but could not match it to a card in your hand."
             f" When your time ran out, {card} was discarded."
         )
-    elif choice and decision["rule"] == Rule.CHOSEN_CARD:
+    elif choice and decision.rule == Rule.CHOSEN_CARD:
         card = "the card that you had chosen before the timer started"
         text = f"Your time ran out, so {card} was discarded."
     else:
-        rule = Rule(decision["rule"])
-        action = Action(decision["action"])
+        rule = Rule(decision.rule)
+        action = Action(decision.action)
         # `_describe_connection` has stated what the record shows about the player's absence.
         text = explain_to_player(rule, action, is_loss_stated=True)
-    if ending.is_held:
+    if ending.is_delayed:
         text += f" The game did this at {_format_time(end)}."
     return text
 
 
-def _describe_outcome(data: TurnData, ending: Ending) -> str | None:
+def _describe_outcome(story: Story) -> str | None:
+    ending = story.ending
     decision = ending.awaited_decision
-    if replay := data.get("replay"):
+    if replay := story.replay:
         return _describe_replay(replay)
-    if ending.how is How.APPLIED and decision and decision["rule"] in RATIONALES:
-        return _describe_applied(data, ending, decision)
+    if ending.how is How.APPLIED and decision and _is_known(decision):
+        return _describe_applied(story, decision)
     if ending.is_action:
         action = _format_applied(ending)
         time = _format_time(ending.at)
@@ -511,23 +486,23 @@ def _describe_outcome(data: TurnData, ending: Ending) -> str | None:
         return f"The game acted for you{action} at {time}."
     if decision is None:
         return None
-    action = _name_action(decision["action"]) or "decided"
+    action = _name_action(decision.action) or "decided"
     return f"The automatic action was {action}, but we have no record that the game applied it."
 
 
-def _describe_replay(replay: Replay) -> str:
-    name = _name_action(replay["action"] or "")
+def _describe_replay(replay: Link) -> str:
+    name = _name_action(replay.action or "")
     action = f" ({name})" if name else ""
-    time = _format_time(replay["ended_at"] or "")
-    if replay["by"] is None:
+    time = _format_time(replay.ended_at or "")
+    if replay.by is None:
         ending = "we have no record of an action in it"
-    elif replay["by"] == How.PLAYER:
+    elif replay.by == How.PLAYER:
         ending = f"you acted{action} at {time}"
     else:
         ending = f"the game acted for you{action} at {time}"
     return (
         "A fold was recorded for this turn, but it did not stand. The turn was played again from"
-        f" {_format_time(replay['started_at'])}, and {ending}."
+        f" {_format_time(replay.started_at)}, and {ending}."
     )
 
 
@@ -542,25 +517,25 @@ def _describe_cancellation(ending: Ending) -> Iterator[str]:
         yield f"The game closed this turn at {time}, when it started another turn at your seat."
 
 
-def _describe_faults(data: TurnData, ending: Ending) -> Iterator[str]:
-    if get_facts(data)["impairment"]:
+def _describe_faults(story: Story) -> Iterator[str]:
+    if story.facts.impairment:
         yield (
             "A fault on our side affected this turn, so you got all the time that our rules allow,"
             " and it does not count against you."
         )
-    for entry in data["entries"]:
-        if entry["kind"] == "late_disconnect" and not find_uncertain_disconnect(data, ending):
-            yield from _describe_late_disconnect(with_last_contact(data, entry))
+    for entry in story.select(LateDisconnect):
+        if not story.connection.uncertain_disconnect:
+            yield from _describe_late_disconnect(story.connection.with_last_contact(entry))
 
 
-def _describe_late_disconnect(late: LateDisconnectEntry) -> Iterator[str]:
-    time = _format_time(late["disconnected_at"])
-    too_late = TOO_LATE[late["missed"]]
-    if is_leave(late):  # `_describe_connection` has stated when the player left.
+def _describe_late_disconnect(late: LateDisconnect) -> Iterator[str]:
+    time = _format_time(late.disconnected_at)
+    too_late = TOO_LATE[late.missed]
+    if late.is_leave:  # `_describe_connection` has stated when the player left.
         yield f"We learned of your leaving {too_late}."
-    elif late["trigger"] == Trigger.GATEWAY_EXPIRED:
+    elif late.trigger == Trigger.GATEWAY_EXPIRED:
         yield f"We had lost contact with you some time after {time}, but noticed it {too_late}."
     else:
         yield f"Our last contact with you was at {time}, but we noticed the disconnect {too_late}."
-    if late["missed"] != "nothing" or late["by_operator"]:
+    if late.missed != "nothing" or late.by_operator:
         yield "That was our fault, not yours."

@@ -13,10 +13,15 @@ and pauses do not explain.
 from itertools import pairwise
 from typing import NamedTuple
 
-from actors.contract.audit import DecisionEntry, EventEntry, TurnData
 from actors.explain.ending import NOTABLE_DELAY
-from actors.explain.entries import find_opening, publisher_time
-from actors.explain.facts import elapsed, get_facts
+from actors.explain.record import (
+    CutOff,
+    Event,
+    Outage,
+    Timeline,
+    Transition,
+    elapsed,
+)
 from statecharts.admission import Admission
 from statecharts.base.states import OPEN_STATES, Trigger
 from statecharts.base.time import MILLISECOND, from_rfc3339
@@ -45,42 +50,45 @@ class Stops(NamedTuple):
     """How far the service's clock was set back, which makes the turn look that much shorter."""
 
 
-def measure_stops(data: TurnData, decision: DecisionEntry) -> Stops:
+def measure_stops(timeline: Timeline) -> Stops:
     """Account for the time from a turn's start to its deadline that its clock did not count."""
+    decision = timeline.decision
+    if decision is None:
+        return Stops([], 0, 0, 0, 0)
     outages: list[Interval] = []
-    resumes = select_late_resumes(data)
+    resumes = select_late_resumes(timeline)
     delays: list[Interval] = []
     cut_off_at = 0
     stop_length = 0
-    set_backs = _list_set_backs(data)
-    for entry, set_back in zip(data["entries"], set_backs, strict=True):
-        if entry["kind"] == "cut_off":
-            cut_off_at = from_rfc3339(entry["start"]) + set_back
-            stop_length = entry["stop_ms"] * MILLISECOND
-        elif entry["kind"] == "outage" and entry["start"] <= entry["end"]:
-            since = from_rfc3339(entry["start"]) + set_back
-            until = from_rfc3339(entry["end"]) + set_back
+    set_backs = _list_set_backs(timeline)
+    for entry, set_back in zip(timeline.entries, set_backs, strict=True):
+        if isinstance(entry, CutOff):
+            cut_off_at = from_rfc3339(entry.start) + set_back
+            stop_length = entry.stop_ms * MILLISECOND
+        elif isinstance(entry, Outage) and entry.start <= entry.end:
+            since = from_rfc3339(entry.start) + set_back
+            until = from_rfc3339(entry.end) + set_back
             outages.append((since, until))
-        elif entry["kind"] == "event" and entry in resumes:
-            since = from_rfc3339(entry["effective_time"]) + set_back
-            until = from_rfc3339(entry["arrival"]) + set_back
+        elif isinstance(entry, Event) and entry in resumes:
+            since = from_rfc3339(entry.effective_time) + set_back
+            until = from_rfc3339(entry.at) + set_back
             delays.append((since, until))
 
-    start = from_rfc3339(data["started_at"])
-    end = from_rfc3339(decision["deadline"]) + set_backs[-1]
+    start = from_rfc3339(timeline.started_at)
+    end = from_rfc3339(decision.deadline) + set_backs[-1]
     lengths = _measure_within(outages, start, end)
-    remaining_ms = (end - start - sum(lengths)) // MILLISECOND - get_facts(data)["elapsed_ms"]
+    remaining_ms = (end - start - sum(lengths)) // MILLISECOND - timeline.facts.elapsed_ms
     remaining = max(0, remaining_ms) * MILLISECOND
 
     def measure_beyond_outages(intervals: list[Interval]) -> int:
         return sum(_measure_within(outages + intervals, start, end)) - sum(lengths)
 
-    if data["omitted_entries"]:  # Any pause or resume may have been omitted.
+    if timeline.omitted_entries:  # Any pause or resume may have been omitted.
         pauses = []
         possible_pauses = [(start, end)]
     else:
-        pauses = _find_pauses(data)
-        possible_pauses = pauses + _find_transits(data)
+        pauses = _find_pauses(timeline)
+        possible_pauses = pauses + _find_transits(timeline)
 
     # At most this much of the stop had run when the turn started.
     used = max(0, start - cut_off_at) - sum(_measure_within(outages, cut_off_at, start))
@@ -105,52 +113,52 @@ def measure_stops(data: TurnData, decision: DecisionEntry) -> Stops:
     return Stops(lengths, cut_off, delay, rest, set_backs[-1])
 
 
-def select_late_resumes(data: TurnData) -> list[EventEntry]:
+def select_late_resumes(timeline: Timeline) -> list[Event]:
     """Return the resumes that restarted a turn's clock well after the pause had ended."""
     resumes = []
-    for event, effect in pairwise(data["entries"]):
-        if event["kind"] != "event" or effect["kind"] != "transition":
+    for event, effect in pairwise(timeline.entries):
+        if not isinstance(event, Event) or not isinstance(effect, Transition):
             continue
-        is_late = elapsed(event["effective_time"], event["arrival"]) > MAX_CLOCK_LAG
-        if is_late and event["type"] == effect["trigger"] == Trigger.TABLE_RESUMED:
+        is_late = elapsed(event.effective_time, event.at) > MAX_CLOCK_LAG
+        if is_late and event.type == effect.trigger == Trigger.TABLE_RESUMED:
             resumes.append(event)
     return resumes
 
 
-def _list_set_backs(data: TurnData) -> list[int]:
+def _list_set_backs(timeline: Timeline) -> list[int]:
     """Return, for each entry, how far the service's clock has been set back so far.
 
     Adding this to the entry's times makes them comparable with the turn's start.
     """
     set_backs = []
     total = 0
-    for entry in data["entries"]:
-        if entry["kind"] == "outage":
-            total += max(0, elapsed(entry["end"], entry["start"]))
+    for entry in timeline.entries:
+        if isinstance(entry, Outage):
+            total += max(0, elapsed(entry.end, entry.start))
         set_backs.append(total)
     return set_backs
 
 
-def _find_pauses(data: TurnData) -> list[Interval]:
+def _find_pauses(timeline: Timeline) -> list[Interval]:
     """Return the pauses that a complete record shows, each up to the arrival of its resume."""
     pauses = []
     paused_at = None
-    entries = zip(data["entries"], _list_set_backs(data), strict=True)
+    entries = zip(timeline.entries, _list_set_backs(timeline), strict=True)
     for (cause, _), (effect, set_back) in pairwise(entries):
-        if effect["kind"] != "transition" or effect["to"] not in OPEN_STATES:
+        if not isinstance(effect, Transition) or effect.to not in OPEN_STATES:
             continue
-        if effect["until"] is None and paused_at is None:
-            time = effect["at"]
-            if cause["kind"] == "event" and cause["type"] == Trigger.TABLE_PAUSED:
-                time = cause["effective_time"]
+        if effect.until is None and paused_at is None:
+            time = effect.at
+            if isinstance(cause, Event) and cause.type == Trigger.TABLE_PAUSED:
+                time = cause.effective_time
             paused_at = from_rfc3339(time) + set_back
-        elif effect["until"] is not None and paused_at is not None:
-            pauses.append((paused_at, from_rfc3339(effect["at"]) + set_back))
+        elif effect.until is not None and paused_at is not None:
+            pauses.append((paused_at, from_rfc3339(effect.at) + set_back))
             paused_at = None
     return pauses
 
 
-def _find_transits(data: TurnData) -> list[Interval]:
+def _find_transits(timeline: Timeline) -> list[Interval]:
     """Return the periods in which the turn's start or a pause was on its way to the service.
 
     The table may have been paused then, although `_find_pauses` finds no pause. Suppose that a turn
@@ -158,24 +166,24 @@ def _find_transits(data: TurnData) -> list[Interval]:
     the turn's clock for 1 s, but was over before the record began. Likewise, a pause that arrives
     after its resume never leaves the turn without a deadline.
     """
-    opening = find_opening(data["entries"])
+    opening = timeline.opening
     # How far the engine's clock is known to be ahead, as in `Turn.skew`.
     skew = 0
     if opening:
-        skew = max(0, elapsed(opening["arrival"], publisher_time(opening)))
+        skew = max(0, elapsed(opening.at, opening.sent_at))
 
     transits = []
-    for entry, set_back in zip(data["entries"], _list_set_backs(data), strict=True):
-        if entry["kind"] == "event" and (entry is opening or _is_applied_pause(entry)):
-            sent = from_rfc3339(publisher_time(entry)) - skew
-            arrived = from_rfc3339(entry["arrival"]) + set_back
+    for entry, set_back in zip(timeline.entries, _list_set_backs(timeline), strict=True):
+        if isinstance(entry, Event) and (entry is opening or _is_applied_pause(entry)):
+            sent = from_rfc3339(entry.sent_at) - skew
+            arrived = from_rfc3339(entry.at) + set_back
             transits.append((min(sent, arrived), arrived))
     return transits
 
 
-def _is_applied_pause(event: EventEntry) -> bool:
-    is_applied = event["transition_id"] == Admission.PAUSE_RECORDED.id
-    return is_applied and event["type"] == Trigger.TABLE_PAUSED
+def _is_applied_pause(event: Event) -> bool:
+    is_applied = event.transition_id == Admission.PAUSE_RECORDED.id
+    return is_applied and event.type == Trigger.TABLE_PAUSED
 
 
 def _measure_within(intervals: list[Interval], start: int, end: int) -> list[int]:

@@ -7,7 +7,8 @@ rule applies, so the choice's entry is marked when the turn is decided.
 
 from msgspec.structs import replace
 
-from actors.timeline.timeline import ALREADY_CHOSEN, CHOICE_NOT_COUNTED, Entry, EventEntry, Timeline
+from actors.contract.audit import ALREADY_CHOSEN, CHOICE_NOT_COUNTED
+from actors.timeline.timeline import Entry, EventEntry, Timeline
 from statecharts.admission import Admission
 from statecharts.admission.discards import find_stored_choice, precedes_timer
 from statecharts.base.states import Trigger

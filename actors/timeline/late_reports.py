@@ -2,13 +2,13 @@
 
 An engine closes a turn as soon as it is decided, so such a *late report* misses the turn's
 timeline. The recorder therefore remembers each seat's recent timeouts. A report that concerns one
-of those timeouts gets its own audit record, which readers `merge` into the turn's record. Decisions
+of those timeouts gets its own audit record, which readers merge into the turn's record. Decisions
 never depend on this module. Times are microseconds since the Unix epoch.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
@@ -46,12 +46,6 @@ MAX_TIMEOUTS = 8
 """The number of timeouts remembered per seat."""
 RETENTION = 900 * SECOND
 """How long a timeout is remembered."""
-
-TOO_LATE: Mapping[str, str] = {
-    "grace": "too late for a grace period",
-    "protection": "too late for all-in protection",
-    "nothing": "after the turn had timed out",
-}
 
 
 class Timeout(Stored, frozen=True):

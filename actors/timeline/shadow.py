@@ -15,13 +15,12 @@ to do with a gateway's failure. Times are microseconds since the Unix epoch.
 
 import math
 from collections.abc import Iterator, Mapping, Sequence
-from enum import StrEnum
 from typing import Any, NamedTuple
 
 from msgspec import convert
 from msgspec.structs import replace
 
-from actors.contract.audit import ComparisonData
+from actors.contract.audit import ComparisonData, ComparisonResult
 from actors.timeline.timeline import optional_time
 from statecharts import machine
 from statecharts.base.digests import digest128
@@ -51,15 +50,6 @@ TOLERANCE = SECOND // 2
 The engine's timer and the service's never expire at quite the same instant.
 """
 _FOLLOWED = {*PRESENCE_TRIGGERS, Trigger.TABLE_PAUSED, Trigger.TABLE_RESUMED}
-
-
-class ComparisonResult(StrEnum):
-    """How an engine's timeout compares with the policy."""
-
-    SAME_ACTION = "same_action"
-    OTHER_ACTION = "other_action"
-    CUT_OFF = "cut_off"
-    """The policy would have given the player more time."""
 
 
 class Finding(Stored, frozen=True):

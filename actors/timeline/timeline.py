@@ -19,6 +19,16 @@ from msgspec import ValidationError, convert
 from msgspec.structs import replace
 
 from actors.contract import audit
+from actors.contract.audit import (
+    ALREADY_CHOSEN,
+    ALREADY_LEFT,
+    ALREADY_PAUSED,
+    CHOICE_NOT_COUNTED,
+    LEFT_TO_ENGINE,
+    MAX_ENTRIES,
+    PROTECTED_ENTRIES,
+    session_digest,
+)
 from statecharts.admission import Admission
 from statecharts.base.digests import digest128
 from statecharts.base.states import GRACE_STATES, Trigger
@@ -33,27 +43,8 @@ from statecharts.policies.rules import CITED_DIGEST
 
 NAME = "turn.timeline"
 TYPE = f"seatwarden.{NAME}.v1"
-MAX_ENTRIES = 64
-PROTECTED_ENTRIES = MAX_ENTRIES // 2
-"""The number of leading entries that are never dropped."""
-# Two more reasons for an `uncovered` entry: the turn's start was refused, or the service lost the
-# turn. The engine gets no `turn.uncovered` in these cases.
-REFUSED = "refused"
-LOST = "lost"
-NOT_COVERED = ("format", "kind", "variant")
-"""The reasons for leaving a turn to the engine that mean only that its policy does not cover it."""
 NO_POLICY = ("", "")
 """The policy of a turn whose start was refused or never seen."""
-# The following values of `EventEntry.transition` take the place of an `Admission`'s id. The first
-# two mark events in a turn that was left to the engine, which must apply those events itself.
-LEFT_TO_ENGINE = "left-to-engine"
-ALREADY_PAUSED = "already-paused"
-CHOICE_NOT_COUNTED = "choice-not-counted"
-"""Replaces the admission's id of a card choice that the decision left out."""
-ALREADY_LEFT = "already-left"
-"""The id of a leave that arrived before the turn's start."""
-ALREADY_CHOSEN = "already-chosen"
-"""The id of a card choice that arrived before the discard's start."""
 
 _REASONS = {
     ABANDONED: "the service gave up the turn",
@@ -413,11 +404,6 @@ def entry_count(record: audit.TimelineRecord) -> int:
     """Return the number of entries in a record, including omitted ones."""
     data = record["data"]
     return len(data["entries"]) + int(data["omitted_entries"])
-
-
-def session_digest(id_: int) -> str:
-    """Format a session digest as hex, because 64 bits do not fit in a JSON number."""
-    return f"{id_:016x}"
 
 
 def lateness_ms(due: int, processed_at: int) -> int:

@@ -17,22 +17,14 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
+from actors.contract.audit import ALREADY_PAUSED, LEFT_TO_ENGINE, LOST, REFUSED
 from actors.shard.result import Abandonment, Refusal
 from actors.timeline import late_reports, replays
 from actors.timeline.entries import event_entry, past_outage_entries, refusal_entry, uncovered_entry
 from actors.timeline.facts import find_facts, find_uncovered_facts
 from actors.timeline.recording import SeatRecording, summarize_sessions
 from actors.timeline.seating import add_earlier_leave, undo_uncovered_leave
-from actors.timeline.timeline import (
-    ALREADY_PAUSED,
-    LEFT_TO_ENGINE,
-    LOST,
-    NO_POLICY,
-    REFUSED,
-    EventEntry,
-    Timeline,
-    TransitionEntry,
-)
+from actors.timeline.timeline import NO_POLICY, EventEntry, Timeline, TransitionEntry
 from actors.timeline.timeouts import remember_engine_timeout
 from statecharts.admission import Admission
 from statecharts.base.states import PRESENCE_TRIGGERS, State, Trigger

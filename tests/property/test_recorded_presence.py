@@ -7,10 +7,10 @@ its latest connect.
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from actors.explain.connection import find_periods
 from statecharts.base.time import SECOND, to_rfc3339
 from statecharts.machine import Outcome
 from statecharts.model.presence import LEFT, Presence
+from tests.support.stories import find_periods
 from tests.support.timelines import START, TURN, ShardDriver, TimedEvent
 
 GATEWAYS = ["/gateways/a", "/gateways/b"]

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from actors.archive.turns import combine
-from actors.explain.ending import find_ending
+from actors.explain.story import read_story
 from actors.shard.snapshots import ShardSnapshot
 from actors.timeline import audit_messages, timeline
 from actors.timeline.hands import HandEnd
@@ -74,6 +74,6 @@ def test_later_records_only_add(
     for group in group_timelines(events):
         combined = combine(group)["data"]
         longest = max(group, key=timeline.entry_count)["data"]
-        assert find_ending(combined["entries"]) == find_ending(longest["entries"])
+        assert read_story(combined).ending == read_story(longest).ending
         if not longest["omitted_entries"]:
             assert combined == longest

@@ -16,7 +16,7 @@ from actors.archive.schema import Kind
 from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.broker.topology import shared_topology
 from actors.broker.transport import Connection, Message
-from actors.explain.ending import find_ending
+from actors.explain.story import read_story
 from actors.timeline import audit_messages
 from tests.support.timelines import ShardDriver
 
@@ -48,7 +48,7 @@ def find_retold_turns(events: Iterable[Any]) -> list[str]:
     """Return the ids of the turns that have two different decisions or endings."""
     retold = []
     for group in group_timelines(events):
-        endings = [find_ending(item["data"]["entries"]) for item in group]
+        endings = [read_story(item["data"]).ending for item in group]
         decisions = {str(ending.decision) for ending in endings if ending.decision}
         closings = {(ending.by, ending.at, ending.action) for ending in endings if ending.by}
         if len(decisions) > 1 or len(closings) > 1:

@@ -4,27 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from actors.contract.audit import DecisionEntry, TurnData
-from actors.explain.answer.timing import had_grace_period
-from actors.explain.connection import find_last_contact, is_leave_at
-from actors.explain.ending import NOTABLE_DELAY, Ending, How, find_ending
-from actors.explain.entries import select_events
-from actors.explain.facts import (
-    elapsed,
-    find_late_choice,
-    find_unmatched_choice,
-    get_facts,
-    is_foreign,
-    select_adjustments,
+from actors.contract.audit import (
+    NOT_COVERED,
+    ComparisonResult,
 )
+from actors.explain.ending import NOTABLE_DELAY, Ending, How
 from actors.explain.phrases import (
     COVERAGE_SUBJECTS,
     UNCOVERED_REASONS,
     format_applied,
     format_late_arrival,
 )
-from actors.timeline.shadow import ComparisonResult
-from actors.timeline.timeline import NOT_COVERED
+from actors.explain.record import (
+    Decision,
+    Event,
+    elapsed,
+)
+from actors.explain.story import Story
 from statecharts.base.formatting import format_duration, format_time_of_day
 from statecharts.base.states import Trigger
 from statecharts.base.time import MILLISECOND
@@ -76,43 +72,44 @@ _FATES = {How.OTHER_ACTION: "", How.NO_ACTION: ", and no engine confirmed it"}
 _GRACE_RULES = (Rule.GRACE_EXPIRED, Rule.CHECK_AFTER_GRACE)
 
 
-def describe_replay(data: TurnData) -> Iterator[str]:
+def describe_replay(story: Story) -> Iterator[str]:
     """If a turn's fold did not stand, state how the turn ended when it was played again."""
-    replay = data.get("replay")
+    replay = story.replay
     if replay is None:
         return
-    action = f" ({replay['action']})" if replay["action"] else ""
-    time = format_time_of_day(replay["ended_at"] or "")
-    if replay["by"] is None:
+    action = f" ({replay.action})" if replay.action else ""
+    time = format_time_of_day(replay.ended_at or "")
+    if replay.by is None:
         yield "Played again: no action is recorded for the new turn."
-    elif replay["by"] == How.PLAYER:
+    elif replay.by == How.PLAYER:
         yield f"Played again: the player acted{action} at {time}."
     else:
         yield f"Played again: the engine acted for the player{action} at {time}."
     yield (
-        f"This turn's fold did not stand, because an engine started turn {replay['turn_id']} in its"
-        f" place at {format_time_of_day(replay['started_at'])}."
+        f"This turn's fold did not stand, because an engine started turn {replay.turn_id} in its"
+        f" place at {format_time_of_day(replay.started_at)}."
     )
 
 
-def describe_replayed_fold(data: TurnData) -> Iterator[str]:
+def describe_replayed_fold(story: Story) -> Iterator[str]:
     """If a turn was played in place of a fold, name the fold's turn."""
-    if fold := data.get("replay_of"):
-        yield f"This turn was played in place of turn {fold['turn_id']}, whose fold did not stand."
+    if fold := story.replay_of:
+        yield f"This turn was played in place of turn {fold.turn_id}, whose fold did not stand."
 
 
-def describe_ending(data: TurnData, ending: Ending) -> Iterator[str]:
+def describe_ending(story: Story) -> Iterator[str]:
     """State what happened at the table. If the decision was different, state the decision too."""
+    ending = story.ending
     decision = ending.decision
     if decision is None or (ending.is_shadow and ending.is_before_decision):
         yield _describe_closing(ending)
         return
 
-    action = decision["action"]
+    action = decision.action
     card = _format_card(decision)
-    deadline = format_time_of_day(decision["deadline"])
-    reason = _format_reason(data, decision)
-    if ending.how is How.APPLIED and "replay" not in data:
+    deadline = format_time_of_day(decision.deadline)
+    reason = _format_reason(story, decision)
+    if ending.how is How.APPLIED and not story.replay:
         yield from _describe_applied(ending, decision, reason)
     elif ending.is_shadow:
         yield _describe_closing(ending)
@@ -129,10 +126,10 @@ def describe_ending(data: TurnData, ending: Ending) -> Iterator[str]:
         yield f"The decision ({action}{card}) was made at {deadline} because {reason}{fate}."
 
 
-def _describe_applied(ending: Ending, decision: DecisionEntry, reason: str) -> Iterator[str]:
-    headline = _HEADLINES.get(decision["action"], decision["action"])
+def _describe_applied(ending: Ending, decision: Decision, reason: str) -> Iterator[str]:
+    headline = _HEADLINES.get(decision.action, decision.action)
     card = _format_card(decision)
-    time = format_time_of_day(ending.at if ending.is_held else decision["deadline"])
+    time = format_time_of_day(ending.at if ending.is_delayed else decision.deadline)
     if ending.has_other_card:
         yield f"{headline} {ending.card} at {time}: time ran out."
         yield f"The engine chose this card. The decision had named{card or ' none'}."
@@ -165,27 +162,27 @@ def _describe_closing(ending: Ending) -> str:
     return f"The engine applied {origin}{action} at {time}."
 
 
-def describe_denied_protection(decision: DecisionEntry) -> Iterator[str]:
+def describe_denied_protection(decision: Decision) -> Iterator[str]:
     """State that the reason for the disconnect excluded all-in protection."""
-    if reason := decision.get("protection_denied_for"):
+    if reason := decision.protection_denied_for:
         yield (
             f'All-in protection was denied: the gateway gave "{reason}" as the reason for the'
             " disconnect, which the policy excludes (not_for_reasons)."
         )
 
 
-def describe_unmatched_choice(data: TurnData) -> Iterator[str]:
+def describe_unmatched_choice(story: Story) -> Iterator[str]:
     """State that the backend reported the choice of a card that the player did not hold."""
-    if choice := find_unmatched_choice(data):
+    if choice := story.unmatched_choice:
         yield (
-            f"At {format_time_of_day(choice['effective_time'])}, {choice['source']} reported the"
+            f"At {format_time_of_day(choice.effective_time)}, {choice.source} reported the"
             " choice of a card that was not one of the discard's cards, so it had no effect."
         )
 
 
-def describe_uncounted_choice(data: TurnData, ending: Ending) -> Iterator[str]:
+def describe_uncounted_choice(story: Story) -> Iterator[str]:
     """State why the policy did not use the card that the player chose."""
-    choice = find_late_choice(data, ending)
+    choice = story.late_choice
     if choice and not choice.is_discarded:
         time = format_time_of_day(choice.time)
         yield (
@@ -202,36 +199,36 @@ def describe_unreported_card(ending: Ending) -> Iterator[str]:
         yield "The engine did not report which card it discarded."
 
 
-def describe_reused_ids(data: TurnData) -> Iterator[str]:
+def describe_reused_ids(story: Story) -> Iterator[str]:
     """Name the other turns that have this turn's ids."""
-    for start in data.get("same_ids", ()):
+    for start in story.same_ids:
         yield f"Another turn with the same ids started at {start}."
 
 
-def _format_reason(data: TurnData, decision: DecisionEntry) -> str:
-    rule = decision["rule"]
-    if rule in _GRACE_RULES and not had_grace_period(data):
+def _format_reason(story: Story, decision: Decision) -> str:
+    rule = decision.rule
+    if rule in _GRACE_RULES and not story.had_grace_period:
         return "the extra time ran out"
-    choice = find_late_choice(data, find_ending(data["entries"]))
+    choice = story.late_choice
     if rule == Rule.RIGHTMOST_CARD and choice and choice.is_discarded:
         return "time ran out, and this was the rightmost card, which the player had also selected"
-    if rule == Rule.RIGHTMOST_CARD and find_unmatched_choice(data):
+    if rule == Rule.RIGHTMOST_CARD and story.unmatched_choice:
         return "time ran out with no valid selection, and this was the rightmost card"
     if rule not in _REASONS:
         return f"rule {rule} applied"
-    return _REASONS[rule].format(absent=_format_absence(data))
+    return _REASONS[rule].format(absent=_format_absence(story))
 
 
-def _format_absence(data: TurnData) -> str:
-    if is_leave_at(data, get_facts(data)["disconnected_at"]):
+def _format_absence(story: Story) -> str:
+    if story.connection.is_leave_at(story.facts.disconnected_at):
         return "away from the table"
     return "disconnected"
 
 
-def _format_card(decision: DecisionEntry) -> str:
-    if "card" not in decision:
+def _format_card(decision: Decision) -> str:
+    if decision.card is None:
         return ""
-    return f" {decision['card']}"
+    return f" {decision.card}"
 
 
 # -- Whose timer applied?
@@ -262,48 +259,48 @@ def _describe_uncovered(ending: Ending) -> str:
     return f"The turn was left to the engine: {reason}."
 
 
-def describe_replaced_policy(data: TurnData) -> Iterator[str]:
+def describe_replaced_policy(story: Story) -> Iterator[str]:
     """State why the turn did not run under the policy that the engine asked for."""
-    if replaced := data.get("replaced_policy"):
-        subject = COVERAGE_SUBJECTS.get(replaced["reason"], "turn")
+    if replaced := story.replaced_policy:
+        subject = COVERAGE_SUBJECTS.get(replaced.reason, "turn")
         yield (
-            f"The turn ran under {data['policy']['name']}, because {replaced['name']} does not"
+            f"The turn ran under {story.policy.name}, because {replaced.name} does not"
             f" cover this {subject}."
         )
 
 
-def describe_adjustments(data: TurnData, ending: Ending) -> Iterator[str]:
+def describe_adjustments(story: Story) -> Iterator[str]:
     """Describe the pauses, resumes, extensions and card choices in a turn left to the engine.
 
     The sentences give no new deadline, because only the engine knows it.
     """
-    for event in select_adjustments(data, ending):
-        action = _ADJUSTMENTS[event["type"]]
-        if "seconds" in event["payload"]:
-            action += f" by {event['payload']['seconds']:g} s"
-        action += f" at {format_time_of_day(event['effective_time'])}"
-        if is_foreign(event, data):
-            source = event["source"]
+    for event in story.adjustments:
+        action = _ADJUSTMENTS[event.type]
+        if event.payload.seconds:
+            action += f" by {event.payload.seconds:g} s"
+        action += f" at {format_time_of_day(event.effective_time)}"
+        if story.is_foreign(event):
+            source = event.source
             yield f"Another process ({source}) {action}, which the engine may not have seen."
         else:
             yield f"The engine {action}."
 
 
-def describe_comparison(data: TurnData) -> Iterator[str]:
+def describe_comparison(story: Story) -> Iterator[str]:
     """Describe a shadow turn in which the policy would have given the player more time.
 
     Here "cut off" means that the engine's timer ended the turn early. No gateway has failed.
     """
-    comparison = data.get("comparison")
-    if not comparison or comparison["result"] != ComparisonResult.CUT_OFF:
+    comparison = story.comparison
+    if not comparison or comparison.result != ComparisonResult.CUT_OFF:
         return
     yield "The engine's timer cut the player off: the policy would have given them more time."
 
     lost = ""
-    if date := comparison["disconnected_at"]:
-        lost = format_time_of_day(find_last_contact(data, date))
-    back = format_time_of_day(comparison["returned_at"] or "")
-    deadline = format_time_of_day(comparison["deadline"] or "")
+    if date := comparison.disconnected_at:
+        lost = format_time_of_day(story.connection.find_last_contact(date))
+    back = format_time_of_day(comparison.returned_at or "")
+    deadline = format_time_of_day(comparison.deadline or "")
     # Write only that the player was "away". A comparison does not show whether they left the table
     # or lost their connection, nor whether that happened before the engine's timeout.
     absence = f"They were away after the last contact at {lost}"
@@ -323,13 +320,13 @@ _MISSED_EVENTS: Mapping[str, str] = {
 }
 
 
-def describe_delivery(data: TurnData, decision: DecisionEntry, ending: Ending) -> Iterator[str]:
+def describe_delivery(story: Story, decision: Decision) -> Iterator[str]:
     """State what delayed the decision, in the service or in the engine."""
-    delay = decision["late_ms"] * MILLISECOND
+    delay = decision.late_ms * MILLISECOND
     if delay >= NOTABLE_DELAY:
         yield f"The service issued the decision {format_duration(delay)} late."
-    if ending.is_held:
-        yield from _describe_hold(data, decision, ending)
+    if story.ending.is_delayed:
+        yield from _describe_delay(story, decision)
 
 
 def describe_confirmation(ending: Ending) -> Iterator[str]:
@@ -343,14 +340,13 @@ def describe_confirmation(ending: Ending) -> Iterator[str]:
         yield f"The engine confirmed at {time} that it had received the decision{action}."
 
 
-def _describe_hold(data: TurnData, decision: DecisionEntry, ending: Ending) -> Iterator[str]:
+def _describe_delay(story: Story, decision: Decision) -> Iterator[str]:
     """State how long the engine held the decision, and any late pause or extension behind that."""
-    wait = format_duration(elapsed(decision["deadline"], ending.at))
-    deadline = format_time_of_day(decision["deadline"])
+    wait = format_duration(elapsed(decision.deadline, story.ending.at))
+    deadline = format_time_of_day(decision.deadline)
     yield f"The service's deadline was {deadline}, and the engine acted {wait} after it."
 
-    entries = data["entries"]
-    later_events = select_events(entries[entries.index(decision) :])
+    later_events = [entry for entry in story.after_decision if isinstance(entry, Event)]
     for trigger, name in _MISSED_EVENTS.items():
-        if any(event["type"] == trigger for event in later_events):
+        if any(event.type == trigger for event in later_events):
             yield f"The engine reported {name}, which arrived after the decision."

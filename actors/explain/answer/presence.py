@@ -4,43 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from actors.contract.audit import (
-    DecisionEntry,
-    Entry,
-    EventEntry,
-    LateDisconnectEntry,
-    Session,
-    TurnData,
-)
-from actors.explain.connection import (
-    UNOBSERVED,
-    find_interruptions,
-    find_last_contact,
-    find_last_return,
-    find_late_change,
-    find_late_disconnect,
-    find_periods,
-    find_uncertain_disconnect,
-    had_left,
-    is_leave,
-    is_leave_at,
-    with_last_contact,
-)
+from msgspec.structs import replace
+
+from actors.explain.connection import UNOBSERVED
 from actors.explain.ending import NOTABLE_DELAY, Ending, How
-from actors.explain.entries import is_start_lost, list_deadlines, publisher_time, select_events
-from actors.explain.facts import (
-    elapsed,
-    find_earlier_disconnect,
-    find_start,
-    get_facts,
-    has_no_session,
-)
 from actors.explain.phrases import (
     describe_late_disconnect,
     format_interval,
     format_late_arrival,
     session_name,
 )
+from actors.explain.record import (
+    Decision,
+    Event,
+    LateDisconnect,
+    Session,
+    elapsed,
+)
+from actors.explain.story import Story
 from statecharts.base.formatting import format_duration, format_time_of_day
 from statecharts.base.states import Trigger
 from statecharts.base.time import MILLISECOND
@@ -52,30 +33,28 @@ _NOTABLE_EVENT_DELAY = 10 * MILLISECOND
 _SKEW_TOLERANCE = 100 * MILLISECOND
 
 
-def describe_presence_at_deadline(data: TurnData, decision: DecisionEntry) -> Iterator[str]:
+def describe_presence_at_deadline(story: Story) -> Iterator[str]:
     """Describe the presence on which the service based its decision."""
-    facts = get_facts(data)
-    entries = data["entries"]
-    until_decision = entries[: entries.index(decision) + 1]
-    if facts["presence"] == Presence.CONNECTED:
-        yield from _describe_connected(data, until_decision)
+    facts = story.facts
+    if facts.presence == Presence.CONNECTED:
+        yield from _describe_connected(story)
     else:
-        yield _describe_absence(data, until_decision)
-        if data.get("connected_timeout"):
+        yield _describe_absence(story)
+        if story.connected_timeout:
             yield "They still counted as connected when the turn ended, and got no extra time."
-    if facts["disconnects"] > 1:
-        yield f"The service lost contact with the player {facts['disconnects']} times in this turn."
+    if facts.disconnects > 1:
+        yield f"The service lost contact with the player {facts.disconnects} times in this turn."
 
 
-def describe_interruptions(data: TurnData, ending: Ending) -> Iterator[str]:
+def describe_interruptions(story: Story) -> Iterator[str]:
     """Describe each absence from which the player returned, in a turn left to the engine."""
-    for since, until, by_operator in find_interruptions(data, ending):
+    for since, until, by_operator in story.connection.interruptions:
         loss = "Contact with the player was interrupted"
-        if since > find_start(data):
+        if since > story.start:
             loss += f" after {format_time_of_day(since)}"
         if by_operator:
             loss += " because their gateway fell silent or stopped"
-        yield f"{loss}, and resumed at {_format_return(until, ending)}."
+        yield f"{loss}, and resumed at {_format_return(until, story.ending)}."
 
 
 def _format_return(time: str, ending: Ending) -> str:
@@ -83,60 +62,57 @@ def _format_return(time: str, ending: Ending) -> str:
     return format_time_of_day(time) + note
 
 
-def describe_presence_at_closing(data: TurnData, ending: Ending) -> Iterator[str]:
+def describe_presence_at_closing(story: Story) -> Iterator[str]:
     """Describe a disconnect in a turn that the engine timed, and any return."""
-    if find_earlier_disconnect(data, ending):
-        yield _describe_absence(data, data["entries"])
-    elif late := find_late_disconnect(data, ending):
+    if story.connection.lost_at:
+        yield _describe_absence(story)
+    elif late := story.connection.late_disconnect:
         # The engine's timer gives no grace period or all-in protection, so the player lost nothing
         # by the report's delay.
-        harmless: LateDisconnectEntry = {**with_last_contact(data, late), "missed": "nothing"}
+        harmless = replace(story.connection.with_last_contact(late), missed="nothing")
         yield f"The player {describe_late_disconnect(harmless)}."
     else:
         return
 
-    change = find_late_change(data)
+    change = story.connection.late_change
     if change and change.is_return:
-        yield f"The player was connected again from {_format_return(change.time, ending)}."
+        yield f"The player was connected again from {_format_return(change.time, story.ending)}."
 
 
-def describe_uncertain_disconnect(data: TurnData, ending: Ending) -> Iterator[str]:
+def describe_uncertain_disconnect(story: Story) -> Iterator[str]:
     """State that a disconnect may have followed the turn's end."""
-    if find_uncertain_disconnect(data, ending):
+    if story.connection.uncertain_disconnect:
         yield "It is not known whether the connection ended before or after the turn did."
 
 
-def _describe_connected(data: TurnData, entries: list[Entry]) -> Iterator[str]:
-    """Describe a player who was connected at the decision. `entries` end with the decision."""
-    last = find_last_return(entries)
-    if last is None or data["omitted_entries"]:  # The latest return may have been omitted.
+def _describe_connected(story: Story) -> Iterator[str]:
+    """Describe a player who was connected at the decision."""
+    last = story.connection.last_return
+    if last is None or story.omitted_entries:  # The latest return may have been omitted.
         yield "The player counted as connected at the deadline."
-        if timeout := data.get("connected_timeout"):
-            yield from _describe_other_sessions(data, timeout["sessions"])
-    elif last["type"] == Trigger.GATEWAY_HEARTBEAT:
-        yield f"Gateway {last['source']} resumed its heartbeats at {_format_arrival(last)}."
-    elif had_left(data, last["effective_time"]):
+        if timeout := story.connected_timeout:
+            yield from _describe_other_sessions(story, timeout.sessions)
+    elif last.type == Trigger.GATEWAY_HEARTBEAT:
+        yield f"Gateway {last.source} resumed its heartbeats at {_format_arrival(last)}."
+    elif story.connection.had_left(last.effective_time):
         yield f"The player returned to the table at {_format_arrival(last)}."
     else:
         yield f"The player reconnected at {_format_arrival(last)}."
 
 
-def _format_arrival(event: EventEntry) -> str:
+def _format_arrival(event: Event) -> str:
     """Format an arrival time, adding the gateway's timestamp if it differs noticeably."""
-    arrival = format_time_of_day(event["arrival"])
-    sent = publisher_time(event)
-    if abs(elapsed(sent, event["arrival"])) < _NOTABLE_EVENT_DELAY:
+    arrival = format_time_of_day(event.at)
+    sent = event.sent_at
+    if abs(elapsed(sent, event.at)) < _NOTABLE_EVENT_DELAY:
         return arrival
     return f"{arrival} (gateway time {format_time_of_day(sent)})"
 
 
-def _describe_absence(data: TurnData, entries: list[Entry]) -> str:
-    """State since when a player was not connected.
-
-    If `entries` include the gateway's report of the disconnect, also state how late it arrived.
-    """
-    facts = get_facts(data)
-    date = facts["disconnected_at"]
+def _describe_absence(story: Story) -> str:
+    """State since when a player was not connected, and how late that was reported."""
+    facts = story.facts
+    date = facts.disconnected_at
     if date is None:
         return "The engine reported the player as disconnected when the turn started."
 
@@ -144,77 +120,69 @@ def _describe_absence(data: TurnData, entries: list[Entry]) -> str:
     # Write "before the turn" only if the date is at least one ping interval before the turn's
     # start. A socket that closes 0.1 s after the start may have answered its last ping 0.9 s before
     # the start.
-    is_before_turn = elapsed(date, find_start(data)) >= PING_INTERVAL
-    note = ", before the turn" if is_before_turn and not is_start_lost(entries) else ""
-    if facts["presence"] != Presence.DISCONNECTED:
+    is_before_turn = elapsed(date, story.start) >= PING_INTERVAL
+    note = ", before the turn" if is_before_turn and not story.is_start_lost else ""
+    if facts.presence != Presence.DISCONNECTED:
         return (
             f"From the player's gateway, the service read no heartbeats after {time}{note}, so it"
             " is not known whether they were connected."
         )
-    if facts["lost_to_gateway"]:
+    if facts.lost_to_gateway:
         return f"The player's gateway failed or stopped at about {time}{note}."
-    if is_leave_at(data, date):
+    if story.connection.is_leave_at(date):
         return f"The player left the table at {time}{note}."
 
-    last_contact = find_last_contact(data, date)
+    last_contact = story.connection.find_last_contact(date)
     time = format_time_of_day(last_contact)
-    if report := _find_disconnect_report(entries, date):
+    if report := story.connection.loss_report:
         note = _format_report_delay(report, last_contact)
     elif last_contact != date:
         note = ""
     return f"The player disconnected after the last contact at {time}{note}."
 
 
-def _find_disconnect_report(entries: list[Entry], date: str) -> EventEntry | None:
-    for event in select_events(entries):
-        is_disconnected = event.get("presence") == Presence.DISCONNECTED
-        if is_disconnected and event["verdict"] == "applied" and event["effective_time"] == date:
-            return event
-    return None
-
-
-def _format_report_delay(report: EventEntry, last_contact: str) -> str:
+def _format_report_delay(report: Event, last_contact: str) -> str:
     """Format any notable gap between the last contact and a report's arrival, as a suffix."""
-    dated = publisher_time(report)
-    if elapsed(report["arrival"], dated) > _SKEW_TOLERANCE:
+    dated = report.sent_at
+    if elapsed(report.at, dated) > _SKEW_TOLERANCE:
         return f" (the gateway's clock was ahead, and showed {format_time_of_day(dated)})"
-    delay = elapsed(last_contact, report["arrival"])
+    delay = elapsed(last_contact, report.at)
     if delay >= _NOTABLE_EVENT_DELAY:
         return f" (reported {format_duration(delay)} later)"
     return ""
 
 
-def describe_unobserved(data: TurnData) -> Iterator[str]:
+def describe_unobserved(story: Story) -> Iterator[str]:
     """Describe the periods in which the service did not know the player's presence."""
-    if has_no_session(data):
+    if story.connection.has_no_session:
         yield "No gateway had reported a connection for this player at this seat."
         return
-    for period in find_periods(data):
+    for period in story.connection.periods:
         if period.presence == UNOBSERVED and elapsed(period.since, period.until) >= NOTABLE_DELAY:
             interval = format_interval(period.since, period.until)
             yield f"It is not known whether the player was connected {interval}."
 
 
-def _describe_other_sessions(data: TurnData, sessions: list[Session]) -> Iterator[str]:
+def _describe_other_sessions(story: Story, sessions: tuple[Session, ...]) -> Iterator[str]:
     """Name the sessions that kept the player connected after another one closed."""
     # If a gateway reports a session's connect again, the session's `since` moves to that time. So
     # prefer the session as it was when the turn started.
-    initial = {item["session"]: item for item in data["sessions"] if item["status"] == "live"}
-    live = [initial.get(item["session"], item) for item in sessions if item["status"] == "live"]
-    closed = [session for session in sessions if session["status"] == "dead"]
-    latest = max(closed, key=lambda session: session["since"], default=None)
-    if latest is None or all(session["since"] > latest["since"] for session in live):
+    initial = {item.digest: item for item in story.sessions if item.status == "live"}
+    live = [initial.get(item.digest, item) for item in sessions if item.status == "live"]
+    closed = [session for session in sessions if session.status == "dead"]
+    latest = max(closed, key=lambda session: session.since, default=None)
+    if latest is None or all(session.since > latest.since for session in live):
         return  # No session closed, or the player reconnected afterwards.
 
-    name = session_name(data, latest)
-    time = format_time_of_day(latest["since"])
+    name = session_name(story, latest)
+    time = format_time_of_day(latest.since)
     yield (
         f"Session {name} closed after the last contact at {time}, but the player had another"
         " session open."
     )
     for session in live:
-        name = session_name(data, session)
-        time = format_time_of_day(session["since"])
+        name = session_name(story, session)
+        time = format_time_of_day(session.since)
         yield f"Session {name}, open since {time}, had not been reported closed."
 
 
@@ -227,37 +195,37 @@ _LATE_CHANGES: Mapping[str | None, str] = {
 }
 
 
-def describe_late_disconnects(data: TurnData) -> Iterator[str]:
+def describe_late_disconnects(story: Story) -> Iterator[str]:
     """Describe each disconnect that was reported too late, and name its gateway."""
-    for entry in data["entries"]:
-        if entry["kind"] == "late_disconnect":
-            yield f"The player {describe_late_disconnect(with_last_contact(data, entry))}."
-            report = "report" if is_leave(entry) else f"disconnect ({entry['trigger']})"
-            yield f"The late {report} came from gateway {entry['gateway']}."
+    for late in story.select(LateDisconnect):
+        yield f"The player {describe_late_disconnect(story.connection.with_last_contact(late))}."
+        report = "report" if late.is_leave else f"disconnect ({late.trigger})"
+        yield f"The late {report} came from gateway {late.gateway}."
 
 
 def describe_late_change(
-    data: TurnData, decision: DecisionEntry, *, has_late_disconnect: bool
+    story: Story, decision: Decision, *, has_late_disconnect: bool
 ) -> Iterator[str]:
     """Describe a change of presence that was reported too late to affect the decision."""
-    late = find_late_change(data)
+    late = story.connection.late_change
     if late is None:
-        if get_facts(data)["presence"] == Presence.DISCONNECTED:
+        if story.facts.presence == Presence.DISCONNECTED:
             yield "No later reconnect is recorded for this turn."
     elif late.is_return or not has_late_disconnect:
         change = _LATE_CHANGES.get(late.trigger, "A disconnect")
         yield f"{change} was reported {format_late_arrival(late.arrival, decision)}."
-        if late.is_return and late.time <= decision["deadline"]:
+        if late.is_return and late.time <= decision.deadline:
             yield (
                 f"The gateway dated it {format_time_of_day(late.time)}, within the deadline,"
                 " but its report reached the service after the timeout."
             )
 
 
-def describe_backlog(data: TurnData, ending: Ending) -> Iterator[str]:
+def describe_backlog(story: Story) -> Iterator[str]:
     """Explain why an action counted although the worker took it from the queue late."""
+    ending = story.ending
     # Drop the last item, which belongs to the transition that closed the turn.
-    deadlines = list_deadlines(data["entries"])[:-1]
+    deadlines = story.deadlines[:-1]
     if ending.how is not How.PLAYER or not deadlines:
         return
     deadline = deadlines[-1]

@@ -4,28 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from actors.contract.audit import DecisionEntry, GracePeriod, TransitionEntry, TurnData
-from actors.explain.connection import had_left
-from actors.explain.ending import Ending
-from actors.explain.entries import find_opening, select_transitions
-from actors.explain.facts import (
-    count_extra_ms,
-    elapsed,
-    find_bank_charge,
-    find_start,
-    get_facts,
-    is_outdated,
-    was_paused,
+from actors.explain.phrases import (
+    describe_outage,
+    describe_stop,
+    format_interval,
 )
-from actors.explain.phrases import describe_outage, describe_stop, format_interval
-from actors.explain.stops import select_late_resumes
+from actors.explain.record import (
+    CutOff,
+    Decision,
+    GracePeriod,
+    Outage,
+    elapsed,
+)
+from actors.explain.story import Story
 from statecharts.base.formatting import format_duration, format_time_of_day, pluralize
-from statecharts.base.money import format_sum
-from statecharts.base.states import GRACE_STATES, Impairment, State
+from statecharts.base.states import Impairment
 from statecharts.base.time import MILLISECOND
 
-_MINIMUM_TIME = ":minimum-time"
-"""The suffix of the id of each transition that grants the minimum time after a reconnect."""
 _IMPAIRMENTS: Mapping[str, str] = {
     Impairment.GATEWAY_SILENT: "a gateway of the player's stopped sending heartbeats",
     Impairment.GATEWAY_RESET: "a gateway of the player's was reset or stopped",
@@ -37,126 +32,122 @@ _IMPAIRMENTS: Mapping[str, str] = {
 }
 
 
-def describe_wait(data: TurnData, decision: DecisionEntry) -> Iterator[str]:
+def describe_wait(story: Story, decision: Decision) -> Iterator[str]:
     """Explain the gap between the end of a connected player's turn and the decision."""
-    timeout = data.get("connected_timeout")
-    if timeout and elapsed(timeout["at"], decision["deadline"]) > 0 and not is_outdated(data):
+    timeout = story.connected_timeout
+    if timeout and elapsed(timeout.at, decision.deadline) > 0 and not story.is_outdated:
         # Measure the wait on the turn's clock. The difference between the two times of day would
         # include any pause or outage.
-        facts = get_facts(data)
-        wait = (facts["elapsed_ms"] - facts["turn_time_ms"]) * MILLISECOND
+        facts = story.facts
+        wait = (facts.elapsed_ms - facts.turn_time_ms) * MILLISECOND
         yield (
-            f"The turn ended at {format_time_of_day(timeout['at'])}, and the service waited"
+            f"The turn ended at {format_time_of_day(timeout.at)}, and the service waited"
             f" {format_duration(wait)} for events in transit."
         )
 
 
-def describe_postponements(data: TurnData, ending: Ending) -> Iterator[str]:
+def describe_postponements(story: Story) -> Iterator[str]:
     """Describe what moved the deadline, other than a grace period or an outage."""
-    start = find_start(data)
-    if start != data["started_at"] and not ending.precedes(data["started_at"]):
+    start = story.start
+    if start != story.started_at and not story.ending.precedes(story.started_at):
         yield (
             f"The turn started at {format_time_of_day(start)}, but was reported so late that its"
-            f" clock started at {format_time_of_day(data['started_at'])}."
+            f" clock started at {format_time_of_day(story.started_at)}."
         )
 
-    extra = _find_extra_time(data)
-    if extra and extra["transition_id"].endswith(_MINIMUM_TIME) and extra["until"]:
-        until = format_time_of_day(extra["until"])
+    extra = story.extra_time
+    if extra and not story.had_grace_period and extra.until:
+        until = format_time_of_day(extra.until)
         yield f"A reconnect shortly before the turn ended gave the player until {until} to act."
 
-    for entry in data["entries"]:
-        if entry["kind"] == "cut_off" and not ending.precedes(entry["at"]):
+    for entry in story.select(CutOff):
+        if not story.ending.precedes(entry.at):
             yield f"The player was cut off, so the turn's clock stopped {describe_stop(entry)}."
-    if was_paused(data["entries"]):
+    if story.was_paused:
         yield "The table was paused during the turn, which stopped its clock."
-    for resume in select_late_resumes(data):
-        time = format_time_of_day(resume["effective_time"])
-        arrival = format_time_of_day(resume["arrival"])
+    for resume in story.late_resumes:
+        time = format_time_of_day(resume.effective_time)
+        arrival = format_time_of_day(resume.at)
         yield f"The table was resumed at {time}, but that reached the service only at {arrival}."
 
 
-def describe_grace_period(data: TurnData, ending: Ending) -> Iterator[str]:
+def describe_grace_period(story: Story) -> Iterator[str]:
     """State why the grace period had its length, if it started before the turn closed."""
-    period = data.get("grace_period")
-    extra = _find_extra_time(data)
-    if period is None or extra is None or ending.precedes(extra["at"]):
+    period = story.grace_period
+    extra = story.extra_time
+    if period is None or extra is None or story.ending.precedes(extra.at):
         return
 
-    length = format_duration(period["tier_ms"] * MILLISECOND)
-    if factor := period["turn_time_factor"]:
+    length = format_duration(period.tier_ms * MILLISECOND)
+    if factor := period.turn_time_factor:
         length += f" ({factor:.12g} x the turn time)"
-    if period["from_disconnect"]:
-        origin = "player's departure" if had_left(data, extra["at"]) else "disconnect"
+    if period.from_disconnect:
+        origin = "player's departure" if story.connection.had_left(extra.at) else "disconnect"
         length += f", counted from the {origin}"
-    is_changed = period["limited_by"] or period["moved_ms"]
+    is_changed = period.limited_by or period.moved_ms
     name = "normal grace period" if is_changed else "grace period"
-    yield f"{_format_tier(data, period)}, so the {name} was {length}."
+    yield f"{_format_tier(story, period)}, so the {name} was {length}."
 
-    allowed = format_duration(period["allowed_ms"] * MILLISECOND)
-    if period["limited_by"] == "budget":
+    allowed = format_duration(period.allowed_ms * MILLISECOND)
+    if period.limited_by == "budget":
         yield f"The player's grace budget had {allowed} left, which shortened it."
-    elif period["limited_by"]:
+    elif period.limited_by:
         yield f"The limit for consecutive absences shortened it to {allowed}."
-    if moved := period["moved_ms"] * MILLISECOND:
+    if moved := period.moved_ms * MILLISECOND:
         change = "lengthened" if moved > 0 else "shortened"
         duration = format_duration(abs(moved))
         yield f"The policy's time to act after a reconnect {change} it by {duration}."
 
 
-def _format_tier(data: TurnData, period: GracePeriod) -> str:
+def _format_tier(story: Story, period: GracePeriod) -> str:
     """State what selected the tier of a grace period."""
-    if period["pot_basis"] is None:
+    if period.pot_basis is None:
         return "The policy gives the same time for any pot"
 
     terms = []
-    if lower := period["lower_limit"]:
-        relation = "at least" if lower["inclusive"] else "over"
-        terms.append(f"{relation} {pluralize(lower['big_blinds'], 'big blind')}")
-    if upper := period["upper_limit"]:
-        relation = "at most" if upper["inclusive"] else "under"
-        terms.append(f"{relation} {pluralize(upper['big_blinds'], 'big blind')}")
+    if lower := period.lower_limit:
+        relation = "at least" if lower.inclusive else "over"
+        terms.append(f"{relation} {pluralize(lower.big_blinds, 'big blind')}")
+    if upper := period.upper_limit:
+        relation = "at most" if upper.inclusive else "under"
+        terms.append(f"{relation} {pluralize(upper.big_blinds, 'big blind')}")
     if not terms:
         return "A game without a big blind gets the time for the largest pots"
 
     size = " and ".join(terms)
-    name = "main pot" if period["pot_basis"] == "main" else "pot"
-    if opening := find_opening(data["entries"]):
-        pots = opening["payload"]["pots"]
-        counted = pots[:1] if period["pot_basis"] == "main" else pots
-        note = " with side pots" if len(counted) > 1 else ""
-        size = f"{format_sum(counted)}{note}, {size}"
+    name = "main pot" if period.pot_basis == "main" else "pot"
+    if story.tier_pot:
+        size = f"{story.tier_pot}, {size}"
     return f"The {name} was {size}"
 
 
-def describe_outages(data: TurnData, ending: Ending) -> Iterator[str]:
+def describe_outages(story: Story) -> Iterator[str]:
     """Describe the outages in a turn, and their new deadlines if those applied at the table."""
-    for entry in data["entries"]:
-        if entry["kind"] != "outage":
-            continue
-        if ending.is_engine_timed or ending.precedes(entry["at"]) or entry["until"] is None:
-            is_clock_step = entry["end"] <= entry["start"]
-            began_in_turn = not ending.at or entry["start"] < ending.at
+    ending = story.ending
+    for entry in story.select(Outage):
+        if ending.is_engine_timed or ending.precedes(entry.at) or entry.until is None:
+            is_clock_step = entry.end <= entry.start
+            began_in_turn = not ending.at or entry.start < ending.at
             if began_in_turn and not is_clock_step:
-                interval = format_interval(entry["start"], entry["end"])
+                interval = format_interval(entry.start, entry.end)
                 yield f"A service outage or handover lasted {interval}."
         else:
-            until = format_time_of_day(entry["until"])
+            until = format_time_of_day(entry.until)
             yield f"The deadline moved to {until}, because {describe_outage(entry)}."
 
 
-def describe_impairment(data: TurnData, ending: Ending) -> Iterator[str]:
+def describe_impairment(story: Story) -> Iterator[str]:
     """State that a failure on the operator's side impaired the turn, and so made it free."""
-    facts = data["facts"]
-    if facts and facts["impairment"] and not ending.is_engine_timed:
-        cause = facts["impairment"]
+    facts = story.facts
+    if facts.impairment and not story.ending.is_engine_timed:
+        cause = facts.impairment
         yield f"The operator was at fault: {_IMPAIRMENTS.get(cause, cause)}."
         yield "The turn was impaired, so it got the most time that the policy allows, uncharged."
 
 
-def describe_time_bank(data: TurnData, ending: Ending) -> Iterator[str]:
+def describe_time_bank(story: Story) -> Iterator[str]:
     """State how much of the player's time bank the turn used."""
-    charge = find_bank_charge(data, ending)
+    charge = story.bank_use
     if charge is None:
         return
     bank = "the player's time bank"
@@ -168,29 +159,14 @@ def describe_time_bank(data: TurnData, ending: Ending) -> Iterator[str]:
         yield f"The turn used {format_duration(charge.used)} of {bank}."
 
 
-def describe_extra_time(data: TurnData, ending: Ending) -> Iterator[str]:
+def describe_extra_time(story: Story) -> Iterator[str]:
     """State how much extra time the player used, which is the figure that `report` adds up."""
-    extra = count_extra_ms(data, ending) * MILLISECOND
-    if not extra or ending.uncovered:
+    extra = story.extra_ms * MILLISECOND
+    if not extra or story.ending.uncovered:
         # If the turn was left to the engine, the service stopped counting at that moment, so the
         # figure would be incomplete.
         return
     # The figure includes the buffer, so mention it. Otherwise 18 s of extra time would seem to
     # contradict a grace period of 15 s.
-    had_buffer = any(entry["to"] == State.BUFFER for entry in select_transitions(data["entries"]))
-    note = "Including the buffer" if had_buffer else "In all"
+    note = "Including the buffer" if story.had_buffer else "In all"
     yield f"{note}, the player used {format_duration(extra)} of extra time."
-
-
-def _find_extra_time(data: TurnData) -> TransitionEntry | None:
-    """Return the transition that first gave the player extra time, if any."""
-    transitions = select_transitions(data["entries"])
-    return next((entry for entry in transitions if entry["to"] in GRACE_STATES), None)
-
-
-def had_grace_period(data: TurnData) -> bool:
-    """Return whether the player got a grace period, and not just the minimum time to act."""
-    extra = _find_extra_time(data)
-    if extra is None:
-        return False
-    return not extra["transition_id"].endswith(_MINIMUM_TIME)

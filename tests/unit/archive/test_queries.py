@@ -25,10 +25,7 @@ from actors.archive.queries import (
 )
 from actors.archive.report import build_report
 from actors.cli import local_archive, reading
-from actors.explain.answer import explain_outcome
-from actors.explain.facts import extract_facts
 from actors.explain.formatting import format_decision
-from actors.explain.reply import write_reply
 from actors.shard.shard import build_refusal_notice
 from actors.timeline import audit_messages
 from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
@@ -37,6 +34,7 @@ from statecharts.messages.outputs import DecisionMade
 from statecharts.policies.policy import Policy
 from tests.support.audit import archived, audit_with
 from tests.support.cli import invoke
+from tests.support.stories import derive_columns, explain_outcome, write_reply
 from tests.support.timelines import (
     DECISION_APPLIED,
     FOLDED,
@@ -251,13 +249,13 @@ PAUSE = TimedEvent("table.paused", 25, {}, subject="t1")
     ],
 )
 def test_disconnects_and_extra_time(events: list[TimedEvent], expected: tuple[int, ...]) -> None:
-    facts = extract_facts(play(*events).records[-1])
+    facts = derive_columns(play(*events).records[-1])
     assert (facts["disconnects"], facts["returned"], facts["extra_ms"]) == expected
 
 
 def test_impaired_turn_has_no_extra_time() -> None:
     driver = ShardDriver().send(*FOLDED[:3]).advance_to(30).outage(30, 90, detected=87).finish()
-    assert extract_facts(driver.records[-1])["extra_ms"] == 0
+    assert derive_columns(driver.records[-1])["extra_ms"] == 0
 
 
 @pytest.mark.parametrize(

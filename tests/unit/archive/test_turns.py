@@ -16,8 +16,7 @@ from actors.archive.queries import Coverage, TurnFilter, find_decisions, find_tu
 from actors.archive.records import to_record
 from actors.archive.report import build_report
 from actors.archive.verification import verify
-from actors.explain.ending import find_ending
-from actors.explain.entries import find_decision
+from actors.explain.story import read_story
 from actors.policy import load_bundled
 from actors.timeline import audit_messages
 from actors.timeline.timeline import MAX_ENTRIES
@@ -90,7 +89,7 @@ def test_a_fold_cannot_be_turned_into_an_action(archive_url: str) -> None:
     assert invoke(*explain).stdout == original
     with Archive(archive_url) as archive, archive.read() as db:
         [decision] = find_decisions(db, TurnFilter(), 10)
-        assert decision.ending == find_ending(CLOSED["data"]["entries"])
+        assert decision.ending == read_story(CLOSED["data"]).ending
         report = build_report(db)
         assert [report.turns, report.disconnects, report.returned] == [1, 1, 0]
 
@@ -222,7 +221,7 @@ def test_a_truncated_timeline_keeps_what_its_first_record_had(tmp_path: Path) ->
     first, second = (record["data"] for record in driver.records)
     assert 0 < first["omitted_entries"] < second["omitted_entries"]
     assert turn["entries"][:MAX_ENTRIES] == first["entries"]
-    assert find_ending(turn["entries"]) == find_ending(second["entries"])
+    assert read_story(turn).ending == read_story(second).ending
 
 
 @pytest.mark.parametrize("order", [1, -1])
@@ -230,11 +229,11 @@ def test_a_timeline_lost_after_the_decision_is_continued(tmp_path: Path, order: 
     driver = ShardDriver().send(*FOLDED[:3]).advance_to(49)
     driver.shard.fail_over(Record(driver.shard.snapshot()))  # without the recordings
     events = records_of(driver.send(*FOLDED[3:]))
-    assert find_decision([*driver.entries]) is None
+    assert read_story(driver.records[-1]["data"]).decision is None
     store(path := tmp_path / "a.db", *events[::order])
     [turn] = look_up(path)
     assert len(turn["entries"]) == len(ENTRIES)
-    assert find_ending(turn["entries"]) == find_ending(ENTRIES)
+    assert read_story(turn).ending == read_story(CLOSED["data"]).ending
 
 
 @pytest.mark.parametrize("format_", ["cash", "tournament"], ids=["covered", "uncovered"])

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from actors.console.dead_letters import WITHHELD
-from actors.explain.facts import HIDDEN_CARD
+from actors.explain.record import HIDDEN_CARD
 from tests.support.cli import invoke
 from tests.support.console.client import Client
 from tests.support.publishers import DISCARD, Backend

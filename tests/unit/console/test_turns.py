@@ -8,9 +8,7 @@ from urllib.parse import urlencode
 import pytest
 
 from actors.console.turns import UNSUPPORTED_RECORD, describe_record
-from actors.explain.answer import explain_sentences
-from actors.explain.entries import select_transitions
-from actors.timeline.late_reports import TOO_LATE
+from actors.explain.phrases import TOO_LATE
 from statecharts import guards
 from statecharts.chart import TRANSITIONS
 from statecharts.decision_table import DECISION_TABLE
@@ -18,7 +16,9 @@ from statecharts.notation import Guard
 from tests.support import timelines
 from tests.support.console.client import Client
 from tests.support.console.records import CUSTOM_POLICY, record_turn
+from tests.support.stories import explain_sentences
 from tests.support.telemetry import counts
+from tests.support.timelines import entries_of
 from tests.support.workers import WorkerHarness
 
 
@@ -100,7 +100,7 @@ async def test_closed_turn_has_an_explanation(harness: WorkerHarness, console: C
     assert data["explanation"] == explain_sentences(data["record"])
     [decision] = timelines.entries_of(data["record"]["entries"], "decision")
     assert (decision["action"], decision["rule"]) == ("check", "check-available")
-    path = [entry["transition_id"] for entry in select_transitions(data["record"]["entries"])]
+    path = [entry["transition_id"] for entry in entries_of(data["record"]["entries"], "transition")]
     assert (path[0], path[-1]) == ("turn-begins", "decision-closed")
     assert set(path) <= {item.id for item in TRANSITIONS}
 

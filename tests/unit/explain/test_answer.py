@@ -12,13 +12,11 @@ from unittest.mock import patch
 
 import pytest
 
-from actors.explain.answer import explain_outcome, explain_sentences
-from actors.explain.facts import extract_facts
 from actors.explain.phrases import UNCOVERED_REASONS
-from actors.explain.reply import write_reply
 from statecharts.base.digests import digest64
 from statecharts.base.states import Impairment
 from tests.support.console.records import record_turn
+from tests.support.stories import derive_columns, explain_outcome, explain_sentences, write_reply
 from tests.support.timelines import (
     DECISION_APPLIED,
     DISCARD,
@@ -221,7 +219,7 @@ def test_expired_heartbeat() -> None:
     text = explain_outcome(data)
     assert "no heartbeats after 20:15:05.000" in text
     assert "disconnected" not in f"{text} {write_reply(data)}"
-    assert extract_facts({"data": data})["disconnects"] == 0
+    assert derive_columns({"data": data})["disconnects"] == 0
 
 
 def test_recovery_after_the_deadline_is_not_a_reconnect() -> None:
@@ -245,7 +243,7 @@ def flap(times: int) -> list[TimedEvent]:
 
 def test_totals_hold_when_entries_were_omitted() -> None:
     record = play(*FOLDED[:3], *flap(100), CLOSED).records[-1]
-    text, facts = explain_outcome(record["data"]), extract_facts(record)
+    text, facts = explain_outcome(record["data"]), derive_columns(record)
     assert record["data"]["omitted_entries"]
     assert "disconnected after the last contact at 20:15:33.950" in text
     assert "101 times" in text
@@ -332,7 +330,7 @@ def test_the_answer_omits_the_time_after_a_turn_ended_at_the_table(
     assert not re.search("disconnect|expired|extra time", " ".join(details))
     assert is_shadow or "20:15:48.000" in " ".join(details), "the engine got that decision"
     assert write_reply(record["data"]) is None
-    facts = extract_facts(record)
+    facts = derive_columns(record)
     assert (facts["extra_ms"], facts["rule"]) == (0, None)
     assert facts["returned"] == (closing.name == "turn.acted")
 

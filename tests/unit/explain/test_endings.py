@@ -10,10 +10,10 @@ from actors.archive.queries import TurnFilter, find_turns
 from actors.archive.report import build_report
 from actors.archive.verification import verify
 from actors.console.turns import describe_record
-from actors.explain.connection import find_periods
-from actors.explain.ending import How, find_ending
-from actors.explain.facts import HIDDEN_CARD, HIDDEN_OTHER_CARD
+from actors.explain.ending import How
 from actors.explain.formatting import format_turn
+from actors.explain.record import HIDDEN_CARD, HIDDEN_OTHER_CARD
+from actors.explain.story import read_story
 from actors.timeline import audit_messages
 from actors.timeline.hands import HandEnd
 from actors.worker.recovery import forget_uncertain
@@ -21,6 +21,7 @@ from statecharts.base.time import SECOND, from_rfc3339
 from statecharts.policies.rules import Action, Rule, explain_to_player
 from tests.support.audit import archived
 from tests.support.console.records import record_turn
+from tests.support.stories import find_periods
 from tests.support.timelines import (
     DECISION_APPLIED,
     DISCARD,
@@ -177,13 +178,13 @@ def test_earlier_turns_action_does_not_end_a_turn_that_reuses_its_id() -> None:
     earlier = TimedEvent("turn.acted", 5, {**DECISION_APPLIED, "by": "player"})
     reused = replace(STARTED, seconds=10)
     driver = ShardDriver().send(STARTED, earlier, reused, replace(earlier, arrives=11), FALLBACK)
-    endings = [find_ending(record["data"]["entries"]) for record in driver.records]
+    endings = [read_story(record["data"]).ending for record in driver.records]
     assert [ending.how for ending in endings if ending.uncovered] == [How.FALLBACK]
 
 
 def test_corrected_start_is_one_turn() -> None:
     records = play(REFUSED, STARTED, replace(FALLBACK, seconds=9)).records
-    assert [find_ending(record["data"]["entries"]).uncovered for record in records] == [None]
+    assert [read_story(record["data"]).ending.uncovered for record in records] == [None]
 
 
 @pytest.mark.parametrize(("saved_at", "decided"), [(-1, False), (9, False), (9, True), (49, True)])

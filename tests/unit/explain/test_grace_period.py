@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from actors.explain.answer import explain_sentences
+from tests.support.stories import explain_sentences
 from tests.support.timelines import (
     DECISION_APPLIED,
     FOLDED,

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from actors.explain.reply import write_reply
+from tests.support.stories import write_reply
 from tests.support.timelines import NEW_SESSION, ShardDriver, TimedEvent
 from tests.unit.explain.test_played_again import FIRST, act, cancel, play
 from tests.unit.explain.test_statements import close, explain, join, start

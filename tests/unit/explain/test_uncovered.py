@@ -9,14 +9,13 @@ import pytest
 
 from actors.archive.queries import TurnFilter, find_turns
 from actors.archive.turns import combine
-from actors.explain.answer import explain_outcome
 from actors.explain.formatting import format_short_turn
-from actors.explain.reply import write_reply
 from actors.timeline.late_reports import merge
 from statecharts import machine
 from tests.support.audit import archived
 from tests.support.recorded import RecordedShard
 from tests.support.schemas import strict_validator
+from tests.support.stories import explain_outcome, write_reply
 from tests.support.timelines import (
     DECISION_APPLIED,
     DISCARD,

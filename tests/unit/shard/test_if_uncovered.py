@@ -5,11 +5,11 @@ from typing import Any
 
 import pytest
 
-from actors.explain.answer import explain_outcome
 from statecharts.base.time import SECOND
 from statecharts.messages.outputs import DecisionMade, EventRefused, SeatAdvice, TurnUncovered
 from statecharts.policies.policy import Policies
 from tests.support.scripts import Script
+from tests.support.stories import explain_outcome
 from tests.support.timelines import (
     DECISION_APPLIED,
     DISCARD,

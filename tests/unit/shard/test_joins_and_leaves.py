@@ -4,10 +4,10 @@ from itertools import permutations
 
 import pytest
 
-from actors.explain.facts import extract_facts
 from statecharts.messages.outputs import DecisionMade
 from statecharts.policies.policy import Policies, Policy
 from tests.support.recorded import RecordedShard
+from tests.support.stories import derive_columns
 from tests.support.timelines import NEW_SESSION, POLICIES, SESSION, TURN, ShardDriver, TimedEvent
 
 LEFT = {**SESSION, "reason": "left"}
@@ -45,7 +45,7 @@ def race(order: tuple[str, ...]) -> list[TimedEvent]:
 
 def count_disconnects(driver: ShardDriver) -> int:
     """Return what `archive report` counts for the turn."""
-    return int(extract_facts(driver.records[-1])["disconnects"])
+    return int(derive_columns(driver.records[-1])["disconnects"])
 
 
 @pytest.mark.parametrize("history", [[], EARLIER_HAND], ids=["new table", "reused table"])
@@ -173,7 +173,7 @@ def test_leave_in_the_buffer_that_earns_a_grace_period_is_no_return(
 ) -> None:
     end = TimedEvent(closing, 45, {"player_id": "p9", "turn_id": "h77-12"})
     record = play(JOIN, START, *history, EARLY_LEAVE, end, all_turns=False).records[-1]
-    columns = extract_facts(record)
+    columns = derive_columns(record)
     assert record["data"]["facts"]["presence"] == "disconnected"
     assert (columns["disconnects"], columns["returned"]) == (1, 0)
 
@@ -191,14 +191,14 @@ def test_player_who_returns_and_then_leaves_has_returned() -> None:
         TimedEvent("player.disconnected", 30, {**NEW_SESSION, "reason": "left"}),
         TimedEvent("seat.vacated", 30.5, {"player_id": "p9"}),
     ]
-    columns = extract_facts(play(JOIN, START, *events, all_turns=False).records[-1])
+    columns = derive_columns(play(JOIN, START, *events, all_turns=False).records[-1])
     assert (columns["disconnects"], columns["returned"]) == (1, 1)
 
 
 def test_delayed_join_that_earns_time_is_recorded_and_counted() -> None:
     join = TimedEvent("player.connected", -0.01, SESSION, 21)
     driver = play(START, join, TimedEvent("turn.acted", 40, FOLD), all_turns=False)
-    assert extract_facts(driver.records[-1])["extra_ms"] > 0
+    assert derive_columns(driver.records[-1])["extra_ms"] > 0
     assert count_disconnects(driver) == 1
 
 

@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 
 from actors import policy as policies
-from actors.timeline.shadow import Comparison, ComparisonResult
+from actors.contract.audit import ComparisonResult
+from actors.timeline.shadow import Comparison
 from actors.worker.journal.records import policies_in_use
 from statecharts.base.time import from_seconds, to_rfc3339
 from statecharts.messages.events import decode

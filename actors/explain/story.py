@@ -1,0 +1,333 @@
+"""A turn's story: everything that explanations, lists and the report state about the turn.
+
+`read_story` checks a record once. Any story that it returns can be printed, and its readers only
+word or count what they find here, so they cannot disagree with each other.
+
+The module `ending` defines the terms *at the table*, *closing*, *shadow turn* and *left to the
+engine*. *Extra time* is the time after the end of the turn that a player used because they had
+disconnected or reconnected. An impaired turn has *free time* instead, for which the player is not
+responsible. Free time is all the time used beyond the turn timer and its extensions, so it also
+includes the time bank, the cut-off stop and holds.
+"""
+
+from __future__ import annotations
+
+from functools import cached_property
+from typing import NamedTuple
+
+from msgspec import UNSET
+
+from actors.contract.audit import ALREADY_CHOSEN, ALREADY_PAUSED, CHOICE_NOT_COUNTED, LEFT_TO_ENGINE
+from actors.explain.connection import Connection
+from actors.explain.ending import Ending, How, find_ending
+from actors.explain.record import (
+    HIDDEN_CARD,
+    Event,
+    Json,
+    LateDisconnect,
+    Timeline,
+    elapsed,
+    mark_unknown_entries,
+    read,
+)
+from actors.explain.stops import Stops, measure_stops, select_late_resumes
+from statecharts.admission import Admission
+from statecharts.base.money import format_sum
+from statecharts.base.states import GRACE_STATES, State, Trigger
+from statecharts.base.time import MILLISECOND, from_seconds
+from statecharts.messages.errors import RefusalCode
+from statecharts.model.presence import Presence
+from statecharts.policies.rules import Action, Rule
+
+_ADJUSTING_EVENTS = (
+    Trigger.TABLE_PAUSED,
+    Trigger.TABLE_RESUMED,
+    Trigger.TURN_EXTENDED,
+    Trigger.CARD_CHOSEN,
+)
+_ADJUSTMENTS = (
+    LEFT_TO_ENGINE,
+    ALREADY_PAUSED,
+    # The next three ids are for events that arrived before the service left the turn to the engine.
+    Admission.PAUSE_RECORDED.id,
+    Admission.EXTENDED.id,
+    Admission.CARD_CHOSEN.id,
+)
+_MINIMUM_TIME = ":minimum-time"
+"""The suffix of the id of each transition that grants the minimum time after a reconnect."""
+
+
+class LateChoice(NamedTuple):
+    """A disconnected player's card choice, made after the discard timer had started.
+
+    Under some policies such a choice does not count (clause D6b of the default policy).
+    """
+
+    time: str
+    is_hidden: bool
+    """Whether the chosen card is hidden, because the hand has not ended.
+
+    An explanation must then not state whether that card was discarded, or a reader could confirm a
+    guess about the player's cards.
+    """
+    is_discarded: bool
+    """Whether the chosen card is known to have been discarded, even though the choice was late."""
+
+    @property
+    def verdict(self) -> str:
+        """The phrase that describes this choice in an explanation, unless `is_discarded`."""
+        return "came after the timer had started" if self.is_hidden else "did not count"
+
+
+class BankUse(NamedTuple):
+    """For how long the player's time bank ran. Only the engine knows what it then charged."""
+
+    used: int
+    bank: int | None
+    """The time bank at the turn's start, unless the record lacks that start."""
+
+    @property
+    def is_used_up(self) -> bool:
+        """Whether the whole time bank ran. `used` is rounded down to milliseconds."""
+        return self.bank is not None and self.bank - self.used < MILLISECOND
+
+
+class Story(Timeline, frozen=True, dict=True):
+    """What happened in a turn."""
+
+    # -- How did it end?
+
+    @cached_property
+    def ending(self) -> Ending:
+        """How the turn ended at the table."""
+        return find_ending(self)
+
+    @property
+    def last_time(self) -> str:
+        """When the last thing in the turn happened: its closing, its decision or its start.
+
+        The record's own `time` is when the service learned of that event, which after an outage can
+        be much later.
+        """
+        if self.ending.at:
+            return max(self.start, self.ending.at)
+        if self.decision:
+            return max(self.start, self.decision.deadline)
+        return self.start
+
+    @property
+    def is_outdated(self) -> bool:
+        """Whether the turn was decided only because an extension or a pause was delayed."""
+        return any(event.transition_id == Admission.MISSED_BY_DECISION.id for event in self.events)
+
+    @property
+    def adjustments(self) -> list[Event]:
+        """The pauses, resumes, extensions and choices in a turn that was left to the engine."""
+        if not self.ending.uncovered:
+            return []
+        events = (event for event in self.events if event.type in _ADJUSTING_EVENTS)
+        adjustments = [
+            event
+            for event in events
+            if event.transition_id in _ADJUSTMENTS
+            and not self.ending.precedes(event.effective_time)
+        ]
+        return sorted(adjustments, key=lambda event: event.effective_time)
+
+    # -- Was the player connected?
+
+    @cached_property
+    def connection(self) -> Connection:
+        """The player's presence during the turn."""
+        return Connection(self, self.ending)
+
+    @property
+    def counted_disconnects(self) -> int:
+        """How often the service lost contact, if the player then stayed away or had to reconnect.
+
+        `facts.disconnects` also counts a gateway that merely fell silent.
+        """
+        facts = self.facts
+        is_counted = facts.presence == Presence.DISCONNECTED or facts.reconnects
+        return facts.disconnects if is_counted and not self.ending.uncovered else 0
+
+    # -- How much time did the player get?
+
+    @cached_property
+    def stops(self) -> Stops:
+        """For how long the turn's clock was stopped before the decision, and why."""
+        return measure_stops(self)
+
+    @property
+    def late_resumes(self) -> list[Event]:
+        """The resumes that restarted the turn's clock well after the pause had ended."""
+        return select_late_resumes(self)
+
+    @property
+    def had_grace_period(self) -> bool:
+        """Whether the player got a grace period, and not just the minimum time to act."""
+        extra = self.extra_time
+        return extra is not None and not extra.transition_id.endswith(_MINIMUM_TIME)
+
+    @cached_property
+    def tier_pot(self) -> str | None:
+        """The sum of the pots that selected the length of the grace period, if any did."""
+        if not (self.opening and self.grace_period and self.grace_period.pot_basis):
+            return None
+        pots = self.opening.payload.pots
+        if self.grace_period.pot_basis == "main":
+            pots = pots[:1]
+        if not pots:
+            return None
+        note = " with side pots" if len(pots) > 1 else ""
+        return format_sum(pots) + note
+
+    @property
+    def bank_use(self) -> BankUse | None:
+        """The time bank that the service reported to the engine, if the turn's action stood."""
+        ending = self.ending
+        if not ending.is_action or ending.is_shadow or ending.uncovered or self.replay:
+            return None
+        # Read only the closing's figure, because the closing may have refunded the decision's.
+        closing = next((entry for entry in self.transitions if entry.to == State.IDLE), None)
+        if closing is None or not closing.time_bank_used_ms:
+            return None
+        bank = from_seconds(self.opening.payload.time_bank_seconds) if self.opening else None
+        return BankUse(closing.time_bank_used_ms * MILLISECOND, bank)
+
+    @property
+    def extra_ms(self) -> int:
+        """The extra time for which the report holds the player responsible."""
+        ending = self.ending
+        # As in `actions.close_turn`, these ways of closing a turn make it free.
+        is_waived = self.is_outdated or ending.by in ("fallback", Trigger.TURN_CANCELLED)
+        if ending.is_shadow or is_waived:
+            return 0
+        if ending.is_before_decision:
+            grants = (entry for entry in self.transitions if entry.to in GRACE_STATES)
+            if all(ending.precedes(entry.at) for entry in grants):
+                return 0
+        return self._subtract_unused(self.facts.extra_time_ms)
+
+    @property
+    def free_ms(self) -> int:
+        """The uncharged time that an impaired turn gave the player.
+
+        The report uses this figure to find players who cause failures on purpose. So the time is
+        counted even if the turn ended with a fallback, because a player who can stall a backend can
+        also cause a fallback. Such a player can also delay an extension, so a turn whose decision
+        missed an extension or a pause (`is_outdated`) is counted like an impaired turn.
+        """
+        if self.ending.is_shadow:
+            return 0
+        free_ms = self.facts.free_time_ms
+        if self.is_outdated:
+            free_ms += self.facts.extra_time_ms
+        return self._subtract_unused(free_ms)
+
+    def _subtract_unused(self, total_ms: int) -> int:
+        """Subtract from a total the time between the closing at the table and a later decision.
+
+        The service counts up to its decision if the report of the closing is late.
+        """
+        if self.decision and self.ending.is_before_decision:
+            unused = elapsed(self.ending.at, self.decision.deadline)
+            return max(0, total_ms - unused // MILLISECOND)
+        return total_ms
+
+    # -- What became of the player's choice of a card?
+
+    @property
+    def late_choice(self) -> LateChoice | None:
+        """The player's last card choice, if the decision ignored it as too late.
+
+        It is None if the engine reported a different action or card than the decision's.
+        """
+        ending = self.ending
+        decision = ending.awaited_decision
+        is_overruled = ending.has_other_card or (ending.is_action and ending.how is not How.APPLIED)
+        if decision is None or is_overruled:
+            return None
+        for event in self.events:
+            if event.transition_id != CHOICE_NOT_COUNTED:
+                continue
+            card = event.payload.card
+            if card is None and decision.rule == Rule.RIGHTMOST_CARD:
+                # The player withdrew their choice, which would also have led to the rightmost card.
+                return None
+            is_hidden = card == HIDDEN_CARD
+            is_discarded = not is_hidden and card == decision.card
+            return LateChoice(event.effective_time, is_hidden, is_discarded)
+        return None
+
+    @property
+    def unmatched_choice(self) -> Event | None:
+        """The last card choice before the decision, if the player did not hold its card.
+
+        Usually the backend has spelt the card differently in the choice and in the discard.
+        """
+        decision = self.decision
+        if decision is None or decision.action != Action.DISCARD or self.omitted_entries:
+            return None  # A later choice may be among the omitted entries.
+        events = (entry for entry in self.until_decision if isinstance(entry, Event))
+        choices = [event for event in events if _is_choice_for_turn(event)]
+        if not choices:
+            return None
+
+        choice = choices[-1]
+        if choice.verdict == "refused" or choice.payload.card is UNSET:
+            return choice
+        # While the cards are hidden, only the rule shows that a choice in advance had no effect.
+        is_hidden = choice.payload.card == HIDDEN_CARD
+        is_in_advance = choice.transition_id == ALREADY_CHOSEN
+        if is_hidden and is_in_advance and decision.rule == Rule.RIGHTMOST_CARD:
+            return choice
+        return None
+
+
+def _is_choice_for_turn(event: Event) -> bool:
+    if event.type != Trigger.CARD_CHOSEN:
+        return False
+    is_accepted = event.transition_id in (ALREADY_CHOSEN, Admission.CARD_CHOSEN.id)
+    return is_accepted or event.code == RefusalCode.UNKNOWN_CARD
+
+
+def read_story(data: Json) -> Story:
+    """Return the story of a turn.
+
+    Args:
+        data: The `data` of the turn's audit record.
+
+    Raises:
+        ValueError: If the record is malformed. `LookupError` and `TypeError` mean the same.
+    """
+    story = read(mark_unknown_entries(data), Story)
+    if story.decision and story.recorded_facts is None:
+        raise ValueError("the turn has a decision, but no facts")
+    # These two can fail although every field has the right type, so do not leave them for later.
+    _ = story.ending, story.tier_pot
+    return story
+
+
+class PublishedDecision(NamedTuple):
+    """A `decision.made` message, and its turn's story if the archive has that."""
+
+    event: Json
+    story: Story | None
+
+    @property
+    def ending(self) -> Ending:
+        """How the turn ended."""
+        return self.story.ending if self.story else Ending(How.UNCONFIRMED, None, is_shadow=False)
+
+    @property
+    def late_disconnect(self) -> LateDisconnect | None:
+        """A disconnect that was reported only after the decision."""
+        if self.story and (reports := self.story.select(LateDisconnect)):
+            return self.story.connection.with_last_contact(reports[0])
+        return None
+
+    @property
+    def is_unapplied(self) -> bool:
+        """Whether the engine should have responded with an action, and has reported none."""
+        return not (self.ending.is_action or self.ending.is_shadow)
