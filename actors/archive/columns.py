@@ -7,13 +7,12 @@ definition may improve, belongs in `stories` instead.
 
 from typing import Any
 
-from actors.explain.ending import REPLACED, How
+from actors.explain.ending import How
 from actors.explain.record import Json
 from actors.explain.story import Story
 from statecharts.base.formatting import process_name
 from statecharts.base.time import from_rfc3339
 from statecharts.model.presence import Presence
-from statecharts.policies.rules import Action
 
 _NO_TIMELINE = dict.fromkeys(
     (
@@ -36,13 +35,11 @@ def derive_turn_columns(story: Story) -> dict[str, Any]:
     decision = None if ending.is_before_decision else story.decision
     disconnects = story.counted_disconnects
     is_back = decision is None and ending.how is How.PLAYER
-    is_protection = False
+    is_protection = story.used_protection
     # The report judges the policy, which had no part in a turn that was left to the engine.
     if story.recorded_facts and not ending.uncovered:
         is_back = is_back or story.facts.presence == Presence.CONNECTED
-        if decision and decision.action == Action.PROTECT:
-            is_protection = ending.by not in REPLACED
-    is_free = bool(story.facts.impairment) or story.is_outdated
+    is_free = story.is_free
     is_protected = is_protection and not is_free
 
     # Count at least one disconnect if the player got extra time or protection. A player can get

@@ -22,7 +22,7 @@ import yaml
 from actors.archive.chain import Record, decompress, find_players, load_bodies, record_hash
 from actors.archive.columns import derive_message_columns, derive_turn_columns
 from actors.archive.database import ArchiveError, skipped_records
-from actors.archive.schema import BOUNDS, Kind, records
+from actors.archive.schema import BOUNDS, Kind, records, turn_key
 from actors.contract.audit import ComparisonData, PolicyData, PolicyVersion
 from actors.explain.record import Json
 from actors.explain.story import Story, read_story
@@ -174,12 +174,6 @@ def _is_kept(kind: Kind, data: Json) -> bool:
     if kind is Kind.REFUSAL:
         return bool(data.get("turn_id"))
     return True
-
-
-def turn_key(data: Json) -> str:
-    """Return the `turn_key` column for a record's data."""
-    ids = [data.get(name) for name in ("table_id", "seat", "hand_id", "turn_id")]
-    return digest128(*ids)
 
 
 def notice_id(kind: Kind, body: Json, content: bytes) -> str:

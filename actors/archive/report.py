@@ -10,10 +10,17 @@ from typing import Any, NamedTuple
 import sqlalchemy as sa
 
 from actors.archive.chain import ERASED
-from actors.archive.queries import IS_BEST_RECORD, Condition, TurnFilter, coverage, turn_time
-from actors.archive.schema import Kind, players, records
+from actors.archive.queries import (
+    IS_BEST_RECORD,
+    IS_PLAYED_AGAIN,
+    Condition,
+    TurnFilter,
+    coverage,
+    turn_time,
+)
+from actors.archive.schema import Kind, players, records, stories
 from actors.contract.audit import NOT_COVERED, ComparisonResult
-from actors.explain.ending import REPLACED
+from actors.explain.ending import How
 from actors.explain.report import Report, Rows, ShadowReport, summarize
 from actors.timeline.timeline import optional_time
 from statecharts.base.money import in_big_blinds
@@ -26,26 +33,40 @@ _PLAYER = sa.func.coalesce(players.c.player_id, ERASED).label("player_id")
 _WITH_PLAYERS = records.outerjoin(players, players.c.ref == _COLUMN.player_ref)
 _IS_LIVE = (_COLUMN.kind == Kind.TURN) & (_COLUMN.shadow == 0)
 _IS_SHADOW = (_COLUMN.kind == Kind.TURN) & (_COLUMN.shadow > 0)
+
+
+def _story(column: sa.Column[Any], table: sa.FromClause = records) -> sa.ScalarSelect[Any]:
+    query = sa.select(column).where(stories.c.seq == table.c.seq)
+    return query.correlate(table).scalar_subquery()
+
+
+_HAD_DISCONNECT = (_COLUMN.disconnects > 0) & (_story(stories.c.disconnected) > 0)
+_STANDS = _COLUMN.rule.is_not(None) & (_story(stories.c.stands) > 0) & ~IS_PLAYED_AGAIN
+_IS_UNCONFIRMED = _COLUMN.rule.is_not(None) & _COLUMN.ended_by.is_(None) & ~IS_PLAYED_AGAIN
 _IS_UNCOVERED = _COLUMN.uncovered.is_not(None)
 _IS_COVERED = sa.func.coalesce(_COLUMN.uncovered, "").not_in(NOT_COVERED)
-_IS_FALLBACK = (_COLUMN.ended_by == "fallback") & _IS_COVERED
+_IS_FALLBACK = (_COLUMN.ended_by == "fallback") & _IS_COVERED & ~IS_PLAYED_AGAIN
 """Selects the fallbacks that mean a failure.
 
 A client also reports a fallback for every timeout of a turn that the policy does not cover. Those
 are left out.
 """
 _IS_TIMEOUT = _COLUMN.kind == Kind.COMPARISON
-_IS_AUTOMATIC = _COLUMN.rule.is_not(None) & sa.func.coalesce(_COLUMN.ended_by, "").not_in(REPLACED)
 _timeline = records.alias("timeline")
-_IS_COSTLY = (_COLUMN.missed != "nothing") & ~sa.exists().where(
-    _timeline.c.turn_key == _COLUMN.turn_key,
-    _timeline.c.started_at == _COLUMN.started_at,
-    _timeline.c.ended_by.in_(REPLACED),
+_IS_COSTLY = (
+    (_COLUMN.missed != "nothing")
+    & ~IS_PLAYED_AGAIN
+    & ~sa.exists().where(
+        _timeline.c.turn_key == _COLUMN.turn_key,
+        _timeline.c.started_at == _COLUMN.started_at,
+        _story(stories.c.outcome, _timeline).in_(
+            (How.PLAYER, How.ENGINE, How.FALLBACK, How.NO_ACTION)
+        ),
+    )
 )
 """Selects the late reports of disconnects that cost a player a grace period or protection.
 
-The delay cost nothing if the engine replaced the decision with another action, or cancelled the
-turn.
+The delay cost nothing if the engine ended the turn without the decision, or played it again.
 """
 _REPORTED_TURN_TIME = sa.func.coalesce(
     sa.select(turn_time(_timeline))
@@ -106,27 +127,31 @@ def build_report(
     period = _Period(db, selection.turn_conditions())
     late_reports = _Period(db, selection.dated_conditions(_REPORTED_TURN_TIME, _DAY))
     turns = sa.func.count().label("turns")
-    disconnects = sa.func.count().filter(_COLUMN.disconnects > 0).label("disconnects")
-    returned = sa.func.count().filter(_COLUMN.returned > 0).label("returned")
+    disconnects = sa.func.count().filter(_HAD_DISCONNECT).label("disconnects")
+    returned = sa.func.count().filter((_COLUMN.returned > 0) & _HAD_DISCONNECT).label("returned")
     by_day = sa.select((turn_time() // _DAY).label("day"), turns, disconnects, returned)
     days = period.fetch(by_day.where(_IS_LIVE).group_by("day").order_by("day"))
     is_late = (_COLUMN.kind == Kind.LATE_DISCONNECT) & _IS_COSTLY
     has_extra = _IS_LIVE & (_COLUMN.extra_ms > 0)
     has_free = _IS_LIVE & (_COLUMN.free_ms > 0)
+    applied = _IS_LIVE & _STANDS
+    covered = coverage(db)
     return Report(
         since=optional_time(since),
         until=optional_time(until),
-        coverage=coverage(db).describe_period(),
+        coverage=covered.describe_period(),
+        notice=covered.describe_outside(since, until),
         turns=sum(row["turns"] for row in days),
         disconnects=sum(row["disconnects"] for row in days),
         returned=sum(row["returned"] for row in days),
         days=[{**row, "day": to_rfc3339(row["day"] * _DAY)[:10]} for row in days],
-        actions=period.count_by(_IS_LIVE & _IS_AUTOMATIC, _COLUMN.rule, _COLUMN.action),
+        actions=period.count_by(applied, _COLUMN.rule, _COLUMN.action),
+        unconfirmed=period.count(_IS_LIVE & _IS_UNCONFIRMED),
         late_disconnects=late_reports.count_by(is_late, _COLUMN.gateway),
         extra_time=period.rank_players(has_extra, top, turns, returned, _sum(_COLUMN.extra_ms)),
-        protection=period.rank_players(_IS_LIVE & (_COLUMN.protected > 0), top, _COUNT),
+        protection=period.rank_players((_COLUMN.protected > 0) & applied, top, _COUNT),
         free_time=period.rank_players(has_free, top, turns, _sum(_COLUMN.free_ms)),
-        free_protection=period.rank_players(_IS_LIVE & (_COLUMN.free_protection > 0), top, _COUNT),
+        free_protection=period.rank_players((_COLUMN.free_protection > 0) & applied, top, _COUNT),
         fallbacks=period.count(_IS_LIVE & _IS_FALLBACK),
         shadow=_compare_timeouts(period, top),
     )

@@ -24,7 +24,7 @@ from pydantic import BaseModel, StringConstraints
 from actors.archive import chain
 from actors.archive.database import Archive, ArchiveError
 from actors.archive.records import load_records
-from actors.archive.schema import Kind, players, records, state, unreadable
+from actors.archive.schema import Kind, players, records, state, stories, unreadable
 from actors.contract.audit import ErasureData, PruneData, Requester
 from actors.timeline.audit_messages import decompress
 
@@ -169,6 +169,7 @@ def _delete_batch(db: sa.Connection, plan: PrunePlan, now: int, by: Attribution)
     policies = db.execute(records.select().where(is_deleted, is_policy)).mappings().all()
     notices = sa.select(column.id).where(is_deleted, column.kind == Kind.UNREADABLE)
     db.execute(unreadable.delete().where(unreadable.c.id.in_(notices)))
+    db.execute(stories.delete().where(stories.c.seq <= rows[-1].seq))
     db.execute(records.delete().where(is_deleted))
     kept = [{**row, "body": body} for row, body in load_records(db, policies)]
     chain.append(db, kept)

@@ -5,8 +5,8 @@ entry the turn's *verdict*. The turn is recorded again when it closes. The first
 authoritative, and a later record can only add the entries that followed the verdict. So nobody can
 change a closed turn by appending a record to the archive.
 
-A fold may not have stood, because its turn was played again. The record of that *replay* names the
-fold (see `actors.timeline.replays`), and the fold's timeline gets a summary of the replay.
+A turn may not have stood, because it was played again. The record of that *replay* names the turn
+(see `actors.timeline.replays`), and the turn's timeline gets a summary of the replay.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ import sqlalchemy as sa
 
 from actors.archive.chain import look_up
 from actors.archive.records import MALFORMED, Row, invalid_record, load_records, skip
-from actors.archive.schema import Kind, records
+from actors.archive.schema import Kind, records, stories, turn_key
 from actors.contract.audit import (
     ComparisonData,
     ComparisonSummary,
@@ -37,31 +37,14 @@ from actors.timeline import late_reports
 from actors.timeline.timeline import entry_count
 from statecharts.base.states import State
 from statecharts.base.time import from_rfc3339, to_rfc3339
-from statecharts.policies.rules import Action, is_name_of
 
 _Stored = tuple[Row, Any]
 """A row and its body, whose type depends on the row's kind."""
 _LATE_KINDS = {Kind.LATE_DISCONNECT, Kind.LATE_RECONNECT}
 _KINDS = {Kind.TURN, Kind.COMPARISON, *_LATE_KINDS}
 _OTHER_COLUMNS = [column for column in records.c if column is not records.c.turn_key]
-_MAX_LATER_RECORDS = 32
-"""How many of a seat's later records in a hand are searched for replays.
-
-An engine that reuses its hand ids could otherwise make each lookup read years of records.
-"""
-_LATER_TURNS = (
-    sa.select(records.c.turn_key)
-    .where(
-        records.c.hand_id == sa.bindparam("hand_id"),
-        records.c.kind == Kind.TURN,
-        records.c.time > sa.bindparam("started_at"),
-        records.c.started_at > sa.bindparam("started_at"),
-        # The expression keeps SQLite from choosing the table's index instead of the hand's.
-        sa.func.coalesce(records.c.table_id, "") == sa.bindparam("table_id"),
-        records.c.seat == sa.bindparam("seat"),
-    )
-    .order_by(records.c.time)
-    .limit(_MAX_LATER_RECORDS)
+_REPLAYING_KEY = (
+    sa.select(records.c.turn_key).where(records.c.seq == stories.c.seq).scalar_subquery()
 )
 
 
@@ -73,46 +56,48 @@ def load_turns(
     Returns:
         The timelines by key and then by the turn's start, because an engine may reuse ids. In that
         case, `same_ids` in their data lists the other starts. A late report becomes an entry,
-        and the latest comparison record of a shadow turn becomes the field `comparison`. A fold
+        and the latest comparison record of a shadow turn becomes the field `comparison`. A turn
         that did not stand gets the field `replay`. A record that is invalid, or would make its
         turn impossible to explain, is skipped.
     """
     turns = _load_combined(db, keys)
-    for by_start in turns.values():
-        for turn in by_start.values():
-            if replay := _find_replay(db, turn["data"]):
-                turn["data"]["replay"] = _summarize_replay(replay)
+    replaying = _load_replays(db, keys)
+    if replaying:
+        for by_start in turns.values():
+            for turn in by_start.values():
+                if replay := _find_replay(turn["data"], replaying):
+                    turn["data"]["replay"] = _summarize_replay(replay)
     return turns
 
 
-def _find_replay(db: sa.Connection, data: TurnData) -> TurnData | None:
-    """Return the last turn that was played in place of a fold, or of its replay's fold."""
-    ending = read_story(data).ending
-    is_decided = ending.decision is not None and ending.decision.action == Action.FOLD
-    if not is_decided and not is_name_of(ending.action or "", Action.FOLD):
-        return None
-    values = {
-        "hand_id": data["hand_id"],
-        "table_id": data["table_id"],
-        "seat": data["seat"],
-        "started_at": from_rfc3339(data["started_at"]),
-    }
-    keys = set(db.scalars(_LATER_TURNS, values))
-    later = [turn["data"] for each in _load_combined(db, keys).values() for turn in each.values()]
-    later.sort(key=lambda turn: turn["started_at"])
+def _load_replays(db: sa.Connection, keys: Collection[str]) -> list[TurnData]:
+    """Return the turns that name one of these turns, or one of their replays, oldest first."""
+    found: set[str] = set()
+    while keys:
+        links = look_up(db, keys, stories.c.replay_of, _REPLAYING_KEY)
+        keys = {key for _, key in links if key} - found
+        found.update(keys)
+    replays = (
+        turn["data"] for each in _load_combined(db, found).values() for turn in each.values()
+    )
+    return sorted(replays, key=lambda turn: turn["started_at"])
 
+
+def _find_replay(data: TurnData, later: list[TurnData]) -> TurnData | None:
+    """Return the last turn that was played in place of a turn, or in place of its replay."""
     chain = [data]
     for turn in later:
-        if turn["player_id"] == data["player_id"] and any(_replays(turn, each) for each in chain):
+        if any(_replays(turn, earlier) for earlier in chain):
             chain.append(turn)
     return chain[-1] if len(chain) > 1 else None
 
 
-def _replays(turn: TurnData, fold: TurnData) -> bool:
+def _replays(turn: TurnData, earlier: TurnData) -> bool:
     link = turn.get("replay_of")
-    if not link:
+    if not link or link["started_at"] != earlier["started_at"]:
         return False
-    return link["turn_id"] == fold["turn_id"] and link["started_at"] == fold["started_at"]
+    is_same_player = turn["player_id"] == earlier["player_id"]
+    return is_same_player and turn_key({**turn, "turn_id": link["turn_id"]}) == turn_key(earlier)
 
 
 def _summarize_replay(data: TurnData) -> Replay:

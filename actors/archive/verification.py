@@ -14,16 +14,19 @@ from typing import Any, NamedTuple
 
 import sqlalchemy as sa
 
-from actors.archive import chain
+from actors.archive import chain, stories
 from actors.archive.records import (
     MALFORMED,
+    Row,
     VerificationError,
     check_hash,
     check_record,
     invalid_record,
     notice_id,
+    read_content,
 )
 from actors.archive.schema import Kind, players, records, state, unreadable
+from actors.archive.schema import stories as story_table
 from actors.archive.turns import check_explainable
 from actors.broker.clock import SystemClock
 from actors.contract.audit import ErasureData, PruneData
@@ -81,6 +84,9 @@ def verify(
     _check_players(db)
     _check_contents(db)
     _check_state(db, head)
+    if stories.last_filled(db) > last:  # The archiver would add no more rows.
+        problem = "the table `stories` has a row without a record"
+        raise VerificationError("story_altered", None, problem)
     return head
 
 
@@ -110,21 +116,31 @@ def check_records(
         progress: Called after each batch of records.
         checked: The `seq` of a head that an earlier check returned, if its hash is unchanged.
             That hash covers every column and body up to that record. So for the records up to
-            `checked`, the hashes are checked again, but the bodies are not validated again. Player
-            ids are outside the chain, and are always checked.
+            `checked`, the hashes are checked again, but only the bodies that have a row in
+            `stories` are read. That table and player ids are outside the chain, and are always
+            checked.
 
     Raises:
         VerificationError: For the first record that is altered, invalid or missing.
     """
     head = start
+    filled = stories.last_filled(db)
     find_limit = lru_cache(_CACHED_PLAYERS)(partial(_find_player_limit, db))
     with chain.scan(db, records.c.seq > start.seq, records.c.seq <= last) as rows:
         for batch in rows.partitions():
-            for row in batch:
+            in_batch = story_table.c.seq.between(batch[0]["seq"], batch[-1]["seq"])
+            found = db.execute(story_table.select().where(in_batch))
+            story_rows = {row.seq: row._asdict() for row in found}
+            for stored in batch:
+                row = dict(stored)
                 head = _follow(head, row)
-                if head.seq > checked:
-                    _check_body(row)
-                if any(head.seq > find_limit(ref) for ref in chain.referenced_players(row)):
+                story_row = story_rows.get(head.seq)
+                has_story = row["kind"] in stories.KINDS and head.seq <= filled
+                if head.seq > checked or has_story or story_row:
+                    refs = _check_body(row, story_row, has_story=has_story)
+                else:
+                    refs = chain.referenced_players(row)
+                if any(head.seq > find_limit(ref) for ref in refs):
                     raise VerificationError(
                         "player_altered", head.seq, "has a player id that was changed or deleted"
                     )
@@ -133,12 +149,25 @@ def check_records(
     return head
 
 
-def _check_body(row: sa.RowMapping) -> None:
-    """Check that a record's body can be shown, and that its columns follow from it."""
+def _check_body(row: Row, story_row: Row | None, *, has_story: bool) -> set[str]:
+    """Check that a body can be shown, and that its columns and its row in `stories` follow from it.
+
+    Returns:
+        The record's player references.
+    """
+    text, body, story = read_content(row)
+    expected = None
     try:
-        check_explainable(row["kind"], check_record(row))
+        check_explainable(row["kind"], body)
+        if has_story:
+            expected = stories.derive_row(row["seq"], row["kind"], body["data"], story)
+        refs = {row["player_ref"], *chain.find_players(text)} - {None}
     except MALFORMED as error:
         raise invalid_record(row, error) from error
+    if story_row != expected:
+        problem = "does not match its row in the table `stories`"
+        raise VerificationError("story_altered", row["seq"], problem)
+    return refs
 
 
 def summarize(db: sa.Connection) -> str:
@@ -218,7 +247,7 @@ def _truncated(last: int) -> VerificationError:
     return VerificationError("tail_truncated", last + 1, "and any later ones are missing")
 
 
-def _follow(head: Head, row: sa.RowMapping) -> Head:
+def _follow(head: Head, row: Row) -> Head:
     """Check that a record is intact and directly follows `head`, and return the new head."""
     if row["seq"] > head.seq + 1:
         raise VerificationError(

@@ -2,6 +2,7 @@
 
 from collections import OrderedDict
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from itertools import islice
 from typing import NamedTuple
@@ -15,17 +16,20 @@ from actors.console.archive import query
 from actors.console.errors import ApiError
 from actors.console.freshness import find_seat_problem
 from actors.console.projections.monitor import Monitor
-from actors.console.views import Json, describe_rule_source, describe_seat
+from actors.console.search import list_divisions
+from actors.console.views import CONFIRMATION_WAIT, Json, describe_rule_source, describe_seat
 from actors.contract.audit import TimelineRecord, TurnData
 from actors.explain.answer import explain_sentences
 from actors.explain.ending import How
+from actors.explain.phrases import FAULTS
 from actors.explain.record import Decision
 from actors.explain.reply import write_reply
 from actors.explain.story import Story, read_story
 from statecharts.base.states import OPEN_STATES, State
-from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
+from statecharts.base.time import from_rfc3339, to_rfc3339
 from statecharts.decision_table import DECISION_TABLE
 from statecharts.model.presence import Presence
+from statecharts.model.seat import Seat
 
 NO_RECORD: Json = {
     "record": None,
@@ -42,9 +46,16 @@ NO_RECORD: Json = {
 }
 UNSUPPORTED_RECORD = "This record cannot be explained. A newer version may have written it."
 LATEST_DECISIONS = 20
-CONFIRMATION_WAIT = 3 * SECOND
-"""A record without a closing is provisional until the archive covers this much more time."""
 MAX_WATCHED_TURNS = 1_000
+
+
+class Listing(NamedTuple):
+    """Which page of the matching turns to list."""
+
+    limit: int
+    before: Cursor | None = None
+    at_fault: bool = False
+    """Whether to list only the turns that a player lost while the operator was at fault."""
 
 
 class _Search(NamedTuple):
@@ -55,6 +66,7 @@ class _Search(NamedTuple):
     description: str
     """Sentences about refused events and about the period covered."""
     skipped: list[str]
+    has_refusal: bool
 
 
 @dataclass
@@ -67,10 +79,31 @@ class _Sighting:
     """When it was first seen to have ended."""
 
 
-async def find_turns(
-    monitor: Monitor, match: TurnFilter, limit: int, before: Cursor | None
-) -> Json:
-    """Return up to `limit` archived turns, newest first.
+async def search_turns(monitor: Monitor, match: TurnFilter, text: str, listing: Listing) -> Json:
+    """Return `find_turns` for the first way of dividing a text into ids that finds a turn.
+
+    Raises:
+        ApiError: If the archive is unavailable and no open turn matches.
+    """
+    if not text.strip():
+        return await find_turns(monitor, match, listing)
+    await monitor.catch_up()
+    divisions = list(list_divisions(text))
+    candidates = {id_ for division in divisions for id_ in division}
+    known = {id_ for _, seat in monitor.seats(*OPEN_STATES) for id_ in _list_ids(seat)}
+    with suppress(ApiError):  # `find_turns` reports an unavailable archive.
+        known |= await query(monitor.archive, lambda db: queries.find_known_ids(db, candidates))
+
+    possible = [division for division in divisions if known.issuperset(division)]
+    for ids in possible or divisions[-1:]:
+        page = await find_turns(monitor, replace(match, any_ids=ids), listing)
+        if page["turns"]:
+            break
+    return page
+
+
+async def find_turns(monitor: Monitor, match: TurnFilter, listing: Listing) -> Json:
+    """Return a page of archived turns, newest first.
 
     On the first page, the matching open turns come before them. The field `is_complete` is false if
     matching turns may exist that the console does not know yet.
@@ -79,9 +112,11 @@ async def find_turns(
         ApiError: If the archive is unavailable and no open turn matches.
     """
     await monitor.catch_up()
+    limit = listing.limit
     rows: list[Json] = []
-    if before is None:
+    if listing.before is None and not listing.at_fault:
         rows += islice(_open_turns(monitor, match), limit + 1)
+        rows.sort(key=lambda row: row["time"], reverse=True)
     warnings = []
     if len(rows) > limit:
         rows.pop()
@@ -90,7 +125,7 @@ async def find_turns(
         warnings.append(f"Turns in progress may be missing or out of date. {problem.label}.")
 
     try:
-        found = await _search(monitor, match, limit, before)
+        found = await _search(monitor, match, listing)
     except ApiError as error:
         if not rows:
             raise
@@ -104,7 +139,7 @@ async def find_turns(
 
     cursor = found.page.next
     return {
-        "turns": rows + [summarize_record(record) for record in found.page.turns],
+        "turns": rows + [summarize_record(record, found.covered) for record in found.page.turns],
         "warnings": warnings + found.skipped,
         "coverage": found.description,
         "next_cursor": f"{cursor.time}.{cursor.seq}" if cursor else None,
@@ -124,7 +159,7 @@ async def list_decided_turns(monitor: Monitor) -> Json:
         found = queries.find_decided_turns(db, LATEST_DECISIONS)
         covered = queries.coverage(db)
         return {
-            "turns": [summarize_record(record) for record in found],
+            "turns": [summarize_record(record, covered) for record in found],
             "coverage": covered.describe_period(),
             "warnings": describe_skipped(db),
             "is_complete": (covered.until or 0) >= due,
@@ -154,7 +189,8 @@ class TurnLookup:
         Raises:
             ApiError: If the turn is not found or the archive is unavailable. The error
                 `unknown-turn` has a `reason`: `pending` if the console cannot know yet,
-                `acted-in-time` if there was nothing to record, and otherwise `unrecorded`.
+                `acted-in-time` if there was nothing to record, `refused` if the service refused one
+                of the turn's events, and otherwise `unrecorded`.
         """
         monitor = self._monitor
         await monitor.catch_up()
@@ -163,16 +199,13 @@ class TurnLookup:
                 self._remember(match, _Sighting(started=from_rfc3339(seat["since"])))
             return {**NO_RECORD, "open": seat, "at": to_rfc3339(monitor.clock.now())}
 
-        found = await _search(monitor, match, 1, None, linked_at=at)
+        found = await _search(monitor, match, Listing(1), linked_at=at)
         if not found.page.turns:
             searched = match if at is None else replace(match, since=at)
             raise self._explain_absence(searched, found)
         data = found.page.turns[0]["data"]
-        story = read_story(data)
-        is_closed = story.ending.by is not None
-        settled_at = from_rfc3339(story.last_time) + CONFIRMATION_WAIT
-        is_provisional = not is_closed and (found.covered.until or 0) < settled_at
-        return describe_record(data) | {"warnings": found.skipped, "is_provisional": is_provisional}
+        is_provisional = _is_provisional(read_story(data), found.covered)
+        return describe_record(data, is_provisional=is_provisional) | {"warnings": found.skipped}
 
     def _explain_absence(self, match: TurnFilter, found: _Search) -> ApiError:
         # If damaged records were skipped, do not return `unknown-turn`. For that error the page
@@ -193,6 +226,8 @@ class TurnLookup:
         # The service records every turn except one that a connected player played in time.
         if is_known and has_ended and sighting.started and _is_intact(covered, sighting.started):
             reason = "acted-in-time"
+        elif found.has_refusal:
+            reason = "refused"
         extra = {"reason": reason, "has_ended": has_ended}
         detail = "this turn is not in the archive"
         return ApiError(404, "unknown-turn", detail, found.description, extra)
@@ -220,6 +255,12 @@ def _is_known(monitor: Monitor, covered: Coverage, until: int | None) -> bool:
     return covered_until >= monitor.archive_due and find_seat_problem(monitor) is None
 
 
+def _is_provisional(story: Story, covered: Coverage) -> bool:
+    """Return whether a turn has no closing, but the archive may not have received it yet."""
+    settled_at = from_rfc3339(story.last_time) + CONFIRMATION_WAIT
+    return story.ending.by is None and (covered.until or 0) < settled_at
+
+
 def _is_intact(covered: Coverage, since: int) -> bool:
     """Return whether the archive has lost no record from a time on."""
     losses = [from_rfc3339(gap["until"]) for gap in covered.gaps]
@@ -227,8 +268,8 @@ def _is_intact(covered: Coverage, since: int) -> bool:
     return start <= since and not covered.unreadable
 
 
-def summarize_record(record: TimelineRecord) -> Json:
-    """Return an audit record as a row of the search results."""
+def summarize_record(record: TimelineRecord, covered: Coverage | None = None) -> Json:
+    """Return an audit record as a row of the search results, given what the archive covers."""
     story = read_story(record["data"])
     summary: Json = {
         "turn_id": story.turn_id,
@@ -237,7 +278,10 @@ def summarize_record(record: TimelineRecord) -> Json:
         "player_id": story.player_id,
         "seat": story.seat,
         "ending": _describe_ending(story),
+        "is_provisional": covered is not None and _is_provisional(story, covered),
+        "fault": story.loss and FAULTS.get(story.loss, story.loss),
         "late_ms": None,
+        "time": story.time,
         "at": story.last_time,
         "open": False,
     }
@@ -261,22 +305,23 @@ def _describe_ending(story: Story) -> Json:
     }
 
     decision = ending.decision
-    stands = ending.how is How.APPLIED or (ending.how is How.UNCONFIRMED and not ending.is_shadow)
-    if decision and stands:
+    is_pending = ending.how is How.UNCONFIRMED and not ending.is_shadow
+    if decision and (ending.how is How.APPLIED or is_pending):
         description["action"] = decision.action
         description["card"] = ending.card or decision.card
-        if not ending.has_other_card:
+        description["at"] = story.time
+        if story.stands or is_pending:
             description["rule"] = decision.rule
-        if not ending.is_delayed:
-            description["at"] = decision.deadline
     if story.replay:
         description |= {"how": "played_again", "action": None, "rule": None}
     return description
 
 
-def describe_record(data: TurnData, *, is_simulated: bool = False) -> Json:
+def describe_record(
+    data: TurnData, *, is_simulated: bool = False, is_provisional: bool = False
+) -> Json:
     """Return an audit record's data with its explanation and the reply to the player."""
-    description = {**NO_RECORD, "record": data}
+    description = {**NO_RECORD, "record": data, "is_provisional": is_provisional}
     try:
         story = read_story(data)
         decision = story.decision
@@ -289,7 +334,9 @@ def describe_record(data: TurnData, *, is_simulated: bool = False) -> Json:
             "started_at": story.start,
             "ending": _describe_ending(story),
             "connection": [period._asdict() for period in story.connection.periods],
-            "explanation": explain_sentences(story, is_simulated=is_simulated),
+            "explanation": explain_sentences(
+                story, is_simulated=is_simulated, is_provisional=is_provisional
+            ),
             "reply": write_reply(story),
             "rule_source": rule_source,
             "decision_row": row,
@@ -320,26 +367,31 @@ def _find_decision_row(story: Story, decision: Decision) -> int | None:
 async def _search(
     monitor: Monitor,
     match: TurnFilter,
-    limit: int,
-    before: Cursor | None,
+    listing: Listing,
     linked_at: int | None = None,
 ) -> _Search:
     """Return a page of archived turns, or only the turn that a link with a time refers to."""
 
     def read(db: sa.Connection) -> _Search:
         if linked_at is None:
-            page = queries.find_turns(db, match, limit, before)
+            find = queries.find_losses if listing.at_fault else queries.find_turns
+            page = find(db, match, listing.limit, listing.before)
         else:
             turn = queries.find_first_turn(db, replace(match, since=linked_at))
             page = queries.Page([turn] if turn else [], None)
-        sentences = []
-        if not page.turns:
-            sentences += queries.describe_refusals(db, match)
+        refusals = []
+        if not page.turns and not listing.at_fault:
+            refusals = queries.describe_refusals(db, match)
         covered = queries.coverage(db)
-        sentences.append(covered.describe())
-        return _Search(page, covered, " ".join(sentences), describe_skipped(db))
+        description = " ".join([*refusals, covered.describe()])
+        return _Search(page, covered, description, describe_skipped(db), bool(refusals))
 
     return await query(monitor.archive, read)
+
+
+def _list_ids(seat: Seat) -> tuple[str, ...]:
+    turn = seat.turn
+    return (turn.turn_id, turn.hand_id, seat.table_id, turn.player_id) if turn else ()
 
 
 def _open_turns(monitor: Monitor, match: TurnFilter) -> Iterator[Json]:
@@ -349,8 +401,9 @@ def _open_turns(monitor: Monitor, match: TurnFilter) -> Iterator[Json]:
         return
     for shard, seat in monitor.seats(*OPEN_STATES):
         if turn := seat.turn:
-            ids = (turn.turn_id, turn.hand_id, seat.table_id, turn.player_id)
+            ids = _list_ids(seat)
             has_ids = all(value in (None, id_) for value, id_ in zip(wanted, ids, strict=True))
             if has_ids and set(match.any_ids) <= set(ids):
-                summary = {"ending": None, "late_ms": None, "at": to_rfc3339(turn.clock.started)}
+                start = to_rfc3339(turn.clock.started)
+                summary = {"ending": None, "late_ms": None, "time": start, "at": start}
                 yield {**describe_seat(shard, seat), **summary, "open": True}

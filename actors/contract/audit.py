@@ -595,8 +595,22 @@ class TurnLink(_Object):
     """When that turn started."""
 
 
+class EarlierTurn(TurnLink):
+    """The seat's previous turn. If only its id and start are given, it ended in a fold.
+
+    If that turn was a replay without an action, the other fields are those of the turn before it.
+    """
+
+    by: NotRequired[str | None]
+    """Who chose the action, as in `turn.acted`. Null if no action was reported."""
+    action: NotRequired[str | None]
+    """The name of the action that was reported, or else decided, if it is known."""
+    ended_at: NotRequired[Timestamp | None]
+    """When the action was taken. Null if none was reported."""
+
+
 class Replay(TurnLink):
-    """The turn in which a folded player played again, and how it ended.
+    """The turn that was played in place of this one, and how it ended.
 
     If that happened more than once, this is the last such turn.
     """
@@ -628,10 +642,15 @@ class TurnData(TurnIdentity):
     """Present if the player got a grace period."""
     replaced_policy: NotRequired[ReplacedPolicy]
     """Present if `policy` is the one that the turn's start named in `if_uncovered`."""
-    replay_of: NotRequired[TurnLink]
-    """An earlier turn whose fold did not stand, because this turn was played in its place."""
+    replay_of: NotRequired[EarlierTurn]
+    """An earlier turn that did not stand, because this turn was played in its place."""
+    follows: NotRequired[EarlierTurn]
+    """An earlier turn with the same amounts, which another engine had started.
+
+    The records do not show whether this turn was played in its place, or in the next betting round.
+    """
     replay: NotRequired[Replay]
-    """Present if this turn's fold did not stand. Only `explain` and the console add this."""
+    """Present if this turn did not stand. Only `explain` and the console add this."""
     same_ids: NotRequired[list[Timestamp]]
     """The starts of other turns with the same ids. Only `explain` and the console add this."""
     comparison: NotRequired[ComparisonSummary]

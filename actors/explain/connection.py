@@ -20,7 +20,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from actors.contract.audit import ALREADY_CHOSEN, CLOCK_TOLERANCE, PROTECTED_ENTRIES, session_digest
-from actors.explain.ending import Ending, How
+from actors.explain.ending import NOTABLE_DELAY, Ending, How
 from actors.explain.record import (
     Decision,
     Entry,
@@ -166,6 +166,34 @@ class Connection:
         """Whether an event before the decision left the player without a connection."""
         events = _select_events(self._timeline.until_decision)
         return any(event.presence not in (None, Presence.CONNECTED) for event in events)
+
+    @property
+    def shows_disconnect(self) -> bool:
+        """Whether anything shows that the player was without a connection before the turn's end.
+
+        After an outage, a gateway resets itself and reports its open sessions again. The service
+        counts that as a disconnect and a reconnect, although no socket has closed.
+        """
+        timeline = self._timeline
+        ending = self._ending
+        has_acted = ending.how is How.PLAYER
+        if timeline.omitted_entries or (self.lost_at and not has_acted):
+            return True
+        was_absent = self._changes[0].presence in (Presence.DISCONNECTED, LEFT)
+        if was_absent and not (has_acted and timeline.facts.lost_to_gateway):
+            return True
+
+        reports = (event for event in self._own_events if event.presence)
+        # Go by the publisher's time, because a reset is dated at the gateway's last heartbeat.
+        in_turn = [item for item in reports if not ending.precedes(min(item.sent_at, item.at))]
+        resets = [event for event in in_turn if event.type == Trigger.GATEWAY_RESET]
+        for event in in_turn:
+            if event.type == Trigger.PLAYER_DISCONNECTED:
+                return True
+            is_connect = event.type == Trigger.PLAYER_CONNECTED
+            if is_connect and not any(_restates(event, reset) for reset in resets):
+                return True
+        return False
 
     def is_leave_at(self, time: str | None) -> bool:
         """Return whether the session that ended at a time did so because the player left."""
@@ -502,6 +530,12 @@ def _select_presence_changes(entries: Sequence[Entry]) -> Iterator[Event]:
         elif isinstance(entry, Event) and entry.presence not in (None, presence):
             presence = entry.presence
             yield entry
+
+
+def _restates(connect: Event, reset: Event) -> bool:
+    """Return whether a connect only reports a session again, right after its gateway's reset."""
+    delay = elapsed(reset.sent_at, connect.sent_at)
+    return connect.source == reset.source and 0 <= delay < NOTABLE_DELAY
 
 
 def _is_choice(event: Event) -> bool:

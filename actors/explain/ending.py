@@ -84,6 +84,8 @@ class Ending(NamedTuple):
     """The card that the engine discarded, if it named one."""
     uncovered: str | None = None
     """Why the service left the turn to the engine, if it did."""
+    source: str | None = None
+    """The process that reported the closing."""
 
     @property
     def is_action(self) -> bool:
@@ -167,7 +169,7 @@ def find_ending(timeline: Timeline) -> Ending:
 
 def _close(ending: Ending, event: Event) -> Ending:
     """Return `ending`, completed with the details of the event that closed the turn."""
-    ending = ending._replace(at=event.effective_time, reported_at=event.at)
+    ending = ending._replace(at=event.effective_time, reported_at=event.at, source=event.source)
     if event.type != Trigger.TURN_ACTED:
         return ending._replace(how=How.NO_ACTION, by=event.type, reason=event.reason)
 

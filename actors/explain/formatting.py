@@ -25,7 +25,9 @@ from actors.contract.audit import (
 from actors.explain.answer import explain_sentences
 from actors.explain.ending import Ending, How
 from actors.explain.phrases import (
+    FAULTS,
     UNCOVERED_REASONS,
+    describe_hold,
     describe_late_disconnect,
     describe_late_reconnect,
     describe_outage,
@@ -40,6 +42,7 @@ from actors.explain.record import (
     Decision,
     Entry,
     Event,
+    Hold,
     Json,
     KnownEntry,
     LateDisconnect,
@@ -249,6 +252,9 @@ def _row(entry: KnownEntry, story: Story) -> _Row:
             row = _outage_row(entry, story)
         case CutOff():
             row = _Row("Player cut off", f"the clock stops {describe_stop(entry)}", "magenta")
+        case Hold():
+            details = f"{describe_hold(entry)}, {_format_new_deadline(entry.until)}"
+            row = _Row("Turn held", details, "magenta")
         case Advice():
             row = _Row("Advice to engine", _format_advice(entry))
         case Uncovered():
@@ -433,6 +439,19 @@ def summarize_decisions(decisions: list[PublishedDecision]) -> str:
     """Format the number of decisions, and how many no engine has responded to."""
     unapplied = [decision for decision in decisions if decision.is_unapplied]
     return f"{pluralize(len(decisions), 'decision')}, {len(unapplied)} unapplied"
+
+
+def format_loss(story: Story) -> str:
+    """Format a turn that a player lost while the operator was at fault, on one line."""
+    action = story.ending.action or "no action reported"
+    if story.decision and story.ending.how is How.APPLIED:
+        action = story.decision.action
+    fault = story.loss or ""
+    ids = f"turn {story.turn_id}, hand {story.hand_id}, player {story.player_id}"
+    return escape_unprintable(
+        f"{story.time[:10]} {format_time_of_day(story.time)}  {story.table_id}/{story.seat}"
+        f"  {action}  {FAULTS.get(fault, fault)}  {ids}"
+    )
 
 
 def format_moved_deadline(change: Json) -> str:

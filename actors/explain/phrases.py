@@ -8,10 +8,12 @@ from actors.contract.audit import (
     LOST,
     REFUSED,
 )
+from actors.explain import faults
 from actors.explain.ending import Ending
 from actors.explain.record import (
     CutOff,
     Decision,
+    Hold,
     LateDisconnect,
     LateReconnect,
     Outage,
@@ -20,7 +22,7 @@ from actors.explain.record import (
 )
 from actors.explain.story import Story
 from statecharts.base.formatting import format_duration, format_time_of_day
-from statecharts.base.states import Trigger
+from statecharts.base.states import Impairment, Trigger
 from statecharts.base.time import MILLISECOND, SECOND
 
 
@@ -36,6 +38,24 @@ TOO_LATE: Mapping[str, str] = {
     "grace": "too late for a grace period",
     "protection": "too late for all-in protection",
     "nothing": "after the turn had timed out",
+}
+FAULTS: Mapping[str, str] = {
+    faults.LOST_ACTION: "the engine lost the player's action, and the turn was started again",
+    faults.RESTART: "the engine was restarted or replaced during the turn",
+    faults.NO_GATEWAY: "no gateway was serving",
+    faults.FALLBACK: "the engine had to end the turn without the policy",
+    faults.LATE_REPORT: "a gateway reported a disconnect or a reconnect too late",
+    Impairment.GATEWAY_SILENT: "a gateway of the player's stopped sending heartbeats",
+    Impairment.GATEWAY_RESET: "a gateway of the player's was reset or stopped",
+    Impairment.OUTAGE: "the service or its broker was unavailable",
+    Impairment.HANDOVER: "the table was without a worker for a time",
+    Impairment.CLOCK_STEP: "the worker's clock jumped",
+    Impairment.LATE_START: "the turn's start reached the service late",
+    Impairment.LATE_EVENT: "a pause, resume or extension reached the service late",
+}
+_HOLD_CAUSES: Mapping[str, str] = {
+    Impairment.GATEWAY_SILENT: "the last one had stopped sending heartbeats",
+    Impairment.GATEWAY_RESET: "the last one had shut down or lost its players",
 }
 COVERAGE_SUBJECTS = {"format": "game format", "kind": "kind of turn", "variant": "poker variant"}
 UNCOVERED_REASONS: Mapping[str, str] = {
@@ -88,6 +108,12 @@ def describe_stop(entry: CutOff) -> str:
     """State how long a turn's clock stops for a player who was cut off, and from when."""
     length = format_duration(entry.stop_ms * MILLISECOND)
     return f"for {length} from {format_time_of_day(entry.start)}"
+
+
+def describe_hold(hold: Hold) -> str:
+    """State from when no gateway was serving, and why."""
+    cause = _HOLD_CAUSES.get(hold.cause, hold.cause)
+    return f"no gateway was serving from {format_time_of_day(hold.start)}, because {cause}"
 
 
 def describe_outage(entry: Outage) -> str:

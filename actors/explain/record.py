@@ -344,6 +344,7 @@ class Timeline(Struct, frozen=True, dict=True):
     grace_period: GracePeriod | None = None
     replaced_policy: Policy | None = None
     replay_of: Link | None = None
+    follows: Link | None = None
     replay: Link | None = None
     same_ids: tuple[Time, ...] = ()
     comparison: Comparison | None = None

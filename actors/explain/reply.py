@@ -90,8 +90,9 @@ def write_reply(story: Story) -> str | None:
 def _explain_own_action(story: Story) -> Iterator[str]:
     """Describe a turn in which the player acted, unless nothing about it needs explaining."""
     if replay := story.replay:
-        yield _describe_replay(replay)
-    elif story.replay_of or story.bank_use:
+        yield _describe_replay(story, replay)
+    elif story.replay_of or story.bank_use or story.facts.held_ms:
+        yield from _describe_holds(story)
         yield from _describe_interruption(story)
         yield f"You acted{_format_applied(story.ending)} at {_format_time(story.ending.at)}."
         yield from _describe_time_bank(story)
@@ -102,7 +103,7 @@ def _explain_timeout(story: Story) -> list[str]:
     ending = story.ending
     outcome = _describe_outcome(story)
     if not outcome:
-        return []
+        return list(_describe_cancellation(story)) if story.was_restarted else []
 
     decision = ending.awaited_decision
     sentences: list[str] = []
@@ -128,7 +129,7 @@ def _explain_timeout(story: Story) -> list[str]:
         sentences += _describe_return(story)
         sentences.append(outcome)
     if not story.replay:
-        sentences += _describe_cancellation(ending)
+        sentences += _describe_cancellation(story)
     sentences += _describe_uncounted_choice(story)
     sentences += _describe_return_after_closing(story)
     sentences += _describe_time_bank(story)
@@ -163,8 +164,12 @@ def _introduce_turn(story: Story) -> Iterator[str]:
         yield f"Your turn in hand {story.hand_id} ended at {time}."
     else:
         yield f"Your turn in hand {story.hand_id} started at {time}."
-    if story.replay_of:
-        yield "It was played again in place of an earlier turn, whose fold did not stand."
+    if link := story.replay_of:
+        yield "It was played again in place of an earlier turn, which did not stand."
+        if link.by == How.PLAYER:
+            yield f"Earlier, {_describe_link(link)}, but a fault on our side lost that action."
+    elif story.follows and story.follows.by:
+        yield f"In your previous turn, {_describe_link(story.follows)}."
 
 
 def _describe_time(story: Story, decision: Decision) -> Iterator[str]:
@@ -184,14 +189,20 @@ def _describe_time(story: Story, decision: Decision) -> Iterator[str]:
 
 
 def _describe_time_bank(story: Story) -> Iterator[str]:
-    charge = story.bank_use
-    if charge is None:
+    # Claim no charge. The engine keeps the balance, and subtracts less after a stall.
+    use = story.bank_use
+    if use is None:
         return
-    used = _format_seconds(charge.used)
-    if charge.is_used_up:
-        yield f"This turn used up your time bank of {used}."
-    else:
-        yield f"This turn used {used} of your time bank."
+    whole = "its full " if use.is_used_up else ""
+    yield f"Your time bank ran for {whole}{_format_seconds(use.used)}."
+
+
+def _describe_holds(story: Story) -> Iterator[str]:
+    if held := story.facts.held_ms * MILLISECOND:
+        yield (
+            "For a time you could not reach our servers, because of a fault on our side, so we"
+            f" stopped your clock for {_format_seconds(held)}."
+        )
 
 
 def _describe_stops(story: Story) -> Iterator[str]:
@@ -213,6 +224,7 @@ def _describe_stops(story: Story) -> Iterator[str]:
             start = _format_time(max(entry.start, story.started_at))
             yield f"To give you time to come back, we stopped your clock for {length} from {start}."
 
+    yield from _describe_holds(story)
     if stops.late_resumes:
         length = _format_seconds(stops.late_resumes)
         yield f"A delay on our side stopped your clock for {length}, which did not count."
@@ -473,7 +485,7 @@ def _describe_outcome(story: Story) -> str | None:
     ending = story.ending
     decision = ending.awaited_decision
     if replay := story.replay:
-        return _describe_replay(replay)
+        return _describe_replay(story, replay)
     if ending.how is How.APPLIED and decision and _is_known(decision):
         return _describe_applied(story, decision)
     if ending.is_action:
@@ -490,26 +502,39 @@ def _describe_outcome(story: Story) -> str | None:
     return f"The automatic action was {action}, but we have no record that the game applied it."
 
 
-def _describe_replay(replay: Link) -> str:
-    name = _name_action(replay.action or "")
+def _describe_link(link: Link) -> str:
+    """State how another turn ended."""
+    name = _name_action(link.action or "")
     action = f" ({name})" if name else ""
-    time = _format_time(replay.ended_at or "")
-    if replay.by is None:
-        ending = "we have no record of an action in it"
-    elif replay.by == How.PLAYER:
-        ending = f"you acted{action} at {time}"
+    time = _format_time(link.ended_at or "")
+    if link.by is None:
+        return "we have no record of an action in it"
+    if link.by == How.PLAYER:
+        return f"you acted{action} at {time}"
+    return f"the game acted for you{action} at {time}"
+
+
+def _describe_replay(story: Story, replay: Link) -> str:
+    ending = story.ending
+    if ending.how is How.PLAYER:
+        own = f"You acted{_format_applied(ending)} at {_format_time(ending.at)}"
+        first = f"{own}, but because of a fault on our side that action did not stand."
+    elif ending.is_action or story.decision:
+        first = "An automatic action was recorded for this turn, but it did not stand."
     else:
-        ending = f"the game acted for you{action} at {time}"
-    return (
-        "A fold was recorded for this turn, but it did not stand. The turn was played again from"
-        f" {_format_time(replay.started_at)}, and {ending}."
-    )
+        first = "The game was restarted on our side, and cancelled this turn."
+    start = _format_time(replay.started_at)
+    return f"{first} The turn was played again from {start}, and {_describe_link(replay)}."
 
 
-def _describe_cancellation(ending: Ending) -> Iterator[str]:
+def _describe_cancellation(story: Story) -> Iterator[str]:
+    ending = story.ending
     # Say only what the game reported. An engine may have completed the turn, and then lost its last
     # events.
-    if ending.by == Trigger.TURN_CANCELLED:
+    if story.was_restarted:
+        time = _format_time(ending.at)
+        yield f"The game was restarted on our side, and cancelled this turn at {time}."
+    elif ending.by == Trigger.TURN_CANCELLED:
         yield f"The game reported this turn as cancelled at {_format_time(ending.at)}."
     elif ending.by == Trigger.TURN_STARTED:
         # If `open_table` gets no reply, the engine's new turn arrives before its cancellation.
@@ -518,7 +543,13 @@ def _describe_cancellation(ending: Ending) -> Iterator[str]:
 
 
 def _describe_faults(story: Story) -> Iterator[str]:
-    if story.facts.impairment:
+    if story.is_precaution:
+        yield (
+            "A server that you had used earlier was unavailable, and we cannot tell whether you"
+            " tried to return through it. So you got all the time that our rules allow, and this"
+            " turn does not count against you."
+        )
+    elif story.facts.impairment:
         yield (
             "A fault on our side affected this turn, so you got all the time that our rules allow,"
             " and it does not count against you."

@@ -73,12 +73,14 @@ class Report:
         since: The start of the range (RFC 3339), if it has one.
         until: The exclusive end of the range, if it has one.
         coverage: Sentences that state the period that the archive covers, and its gaps.
+        notice: A sentence if the range lies outside the period that the archive covers.
         turns: The number of recorded live turns.
         disconnects: The turns in which the player was disconnected before the decision or action.
         returned: The turns among `disconnects` in which the player was back in time.
         days: `turns`, `disconnects` and `returned` for each UTC `day` with a recorded turn.
-        actions: The `count` of decisions by `rule` and `action`, most frequent first, without
-            those that the engine replaced or cancelled.
+        actions: The `count` of decisions by `rule` and `action`, most frequent first. It has only
+            those that the engine applied, and that no replay has undone.
+        unconfirmed: The decisions whose turn no engine has closed.
         late_disconnects: The `count` by `gateway` of the disconnects that were reported so late
             that they cost a player a grace period or all-in protection, most frequent first.
         extra_time: The `turns` with extra time, `returned` and `extra_ms` by `player_id`, most
@@ -97,11 +99,13 @@ class Report:
     since: str | None
     until: str | None
     coverage: str
+    notice: str | None
     turns: int
     disconnects: int
     returned: int
     days: Rows
     actions: Rows
+    unconfirmed: int
     late_disconnects: Rows
     extra_time: Rows
     protection: Rows

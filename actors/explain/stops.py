@@ -1,8 +1,8 @@
 """Work out for how long a turn's clock was stopped, and for which reasons.
 
 The total is the time from the turn's start to its deadline, minus the time that the turn's clock
-counted. Outages, the cut-off stop and late resumes are subtracted from that total in this order,
-and what remains is attributed to pauses. `reply` shows the result to the player.
+counted. Outages, holds, the cut-off stop and late resumes are subtracted from that total in this
+order, and what remains is attributed to pauses. `reply` shows the result to the player.
 
 A record gives the full length of the cut-off stop, but not how much of it was left when the turn
 started. That depends on the pauses and outages before the turn, during which the stop does not run,
@@ -16,6 +16,7 @@ from typing import NamedTuple
 from actors.explain.ending import NOTABLE_DELAY
 from actors.explain.record import (
     CutOff,
+    Decision,
     Event,
     Outage,
     Timeline,
@@ -40,6 +41,8 @@ class Stops(NamedTuple):
 
     outages: list[int]
     """The part of each outage or handover that fell within the turn."""
+    holds: int
+    """The time for which the turn waited because no gateway was serving."""
     cut_off: int | None
     """The cut-off stop. None if the record cannot tell it from a pause: `rest` then includes it."""
     late_resumes: int
@@ -50,11 +53,8 @@ class Stops(NamedTuple):
     """How far the service's clock was set back, which makes the turn look that much shorter."""
 
 
-def measure_stops(timeline: Timeline) -> Stops:
+def measure_stops(timeline: Timeline, decision: Decision) -> Stops:
     """Account for the time from a turn's start to its deadline that its clock did not count."""
-    decision = timeline.decision
-    if decision is None:
-        return Stops([], 0, 0, 0, 0)
     outages: list[Interval] = []
     resumes = select_late_resumes(timeline)
     delays: list[Interval] = []
@@ -99,6 +99,12 @@ def measure_stops(timeline: Timeline) -> Stops:
     shortest = min(shortest, stop_length, remaining)
     longest = min(stop_length, remaining - measure_beyond_outages(pauses))
 
+    holds = timeline.facts.held_ms * MILLISECOND
+    if holds:  # The record then has the length of the cut-off stop outside the holds.
+        shortest = timeline.facts.stopped_ms * MILLISECOND - holds
+        longest = shortest
+        remaining -= holds
+
     delay = min(remaining - shortest, measure_beyond_outages(delays))
     if delay < NOTABLE_DELAY:
         # A resume that was sent during an outage is read just after the outage ends. Do not report
@@ -110,7 +116,7 @@ def measure_stops(timeline: Timeline) -> Stops:
     if longest - shortest < NOTABLE_DURATION:
         cut_off = shortest
         rest -= cut_off
-    return Stops(lengths, cut_off, delay, rest, set_backs[-1])
+    return Stops(lengths, holds, cut_off, delay, rest, set_backs[-1])
 
 
 def select_late_resumes(timeline: Timeline) -> list[Event]:

@@ -18,8 +18,9 @@ from typing import NamedTuple
 from msgspec import UNSET
 
 from actors.contract.audit import ALREADY_CHOSEN, ALREADY_PAUSED, CHOICE_NOT_COUNTED, LEFT_TO_ENGINE
+from actors.explain import faults
 from actors.explain.connection import Connection
-from actors.explain.ending import Ending, How, find_ending
+from actors.explain.ending import NOTABLE_DELAY, REPLACED, Ending, How, find_ending
 from actors.explain.record import (
     HIDDEN_CARD,
     Event,
@@ -116,6 +117,21 @@ class Story(Timeline, frozen=True, dict=True):
         return self.start
 
     @property
+    def time(self) -> str:
+        """The time by which lists show and order the turn. `queries.turn_time` selects it."""
+        decision = self.decision
+        is_answered = decision and self.ending.by == "decision"
+        if decision and is_answered and elapsed(decision.deadline, self.last_time) < NOTABLE_DELAY:
+            return decision.deadline
+        return self.last_time
+
+    @property
+    def stands(self) -> bool:
+        """Whether the engine applied the decision as it was made, and no replay has undone that."""
+        ending = self.ending
+        return ending.how is How.APPLIED and not ending.has_other_card and not self.replay
+
+    @property
     def is_outdated(self) -> bool:
         """Whether the turn was decided only because an extension or a pause was delayed."""
         return any(event.transition_id == Admission.MISSED_BY_DECISION.id for event in self.events)
@@ -134,7 +150,40 @@ class Story(Timeline, frozen=True, dict=True):
         ]
         return sorted(adjustments, key=lambda event: event.effective_time)
 
+    # -- Who was at fault?
+
+    @cached_property
+    def fault(self) -> str | None:
+        """The gravest of the operator's failures that are known to have affected the turn."""
+        return next(faults.find_faults(self, self.ending, self.connection), None)
+
+    @property
+    def is_precaution(self) -> bool:
+        """Whether the turn is free although no failure is known to have affected the player."""
+        return faults.is_precaution(self, self.connection)
+
+    @property
+    def was_restarted(self) -> bool:
+        """Whether another engine closed the turn when it took the table over."""
+        return faults.was_restarted(self, self.ending)
+
+    @property
+    def loss(self) -> str | None:
+        """The operator's fault, if the turn then ended for good without the player's action."""
+        ending = self.ending
+        if self.replay or ending.how is How.PLAYER or ending.is_shadow:
+            return None
+        is_timeout = ending.is_action or ending.awaited_decision is not None
+        return self.fault if is_timeout or self.was_restarted else None
+
     # -- Was the player connected?
+
+    @property
+    def had_disconnect(self) -> bool:
+        """Whether the player is known to have been disconnected, or has gained by seeming so."""
+        if self.extra_ms or (self.used_protection and not self.is_free):
+            return True
+        return self.counted_disconnects > 0 and self.connection.shows_disconnect
 
     @cached_property
     def connection(self) -> Connection:
@@ -156,12 +205,27 @@ class Story(Timeline, frozen=True, dict=True):
     @cached_property
     def stops(self) -> Stops:
         """For how long the turn's clock was stopped before the decision, and why."""
-        return measure_stops(self)
+        if self.decision is None:
+            return Stops([], 0, 0, 0, 0, 0)
+        return measure_stops(self, self.decision)
 
     @property
     def late_resumes(self) -> list[Event]:
         """The resumes that restarted the turn's clock well after the pause had ended."""
         return select_late_resumes(self)
+
+    @property
+    def is_free(self) -> bool:
+        """Whether a failure has made the turn cost the player nothing."""
+        return bool(self.facts.impairment) or self.is_outdated
+
+    @property
+    def used_protection(self) -> bool:
+        """Whether the service charged or gave all-in protection, and the engine did not undo it."""
+        ending = self.ending
+        if self.decision is None or ending.is_before_decision or ending.by in REPLACED:
+            return False
+        return self.decision.action == Action.PROTECT
 
     @property
     def had_grace_period(self) -> bool:

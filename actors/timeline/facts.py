@@ -20,7 +20,7 @@ from statecharts.model.seat import Seat
 from statecharts.model.step import Step
 from statecharts.policies.rules import Action, Rule
 
-_NO_FACTS = Facts(
+NO_FACTS = Facts(
     presence=Presence.CONNECTED.value,
     disconnects=0,
     reconnects=0,
@@ -101,7 +101,7 @@ def find_uncovered_facts(seat: Seat, timeline: Timeline) -> Facts:
     if presence is not Presence.CONNECTED:
         session = _find_loss(seat.sessions, player, presence)
 
-    facts = (timeline.facts or _NO_FACTS).copy()
+    facts = (timeline.facts or NO_FACTS).copy()
     facts["presence"] = presence.value
     facts["disconnected_at"] = to_rfc3339(session.since) if session else None
     facts["lost_to_gateway"] = session is not None and _has_failed(session)

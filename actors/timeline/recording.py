@@ -28,8 +28,10 @@ class SeatRecording(Struct, array_like=True, gc=False):
     users: SessionUsers = ()
     uncovered: Timeline | None = None
     """The timeline of a turn that was left to the engine, which has not yet reported its end."""
-    fold: replays.Fold | None = None
-    """The latest recorded fold, while its turn may yet be played again."""
+    fold: replays.LastTurn | None = None
+    """Where release 1.1 stored `last`, if it was a fold. That release reads any value as one."""
+    last: replays.LastTurn | None = None
+    """The turn that ended last, which may yet be played again."""
 
 
 def load_seat_recording(values: Sequence[Any], policies: Mapping[str, Policy]) -> SeatRecording:
@@ -38,7 +40,10 @@ def load_seat_recording(values: Sequence[Any], policies: Mapping[str, Policy]) -
     if len(others) > 1:  # They are `users`, `uncovered` and the fields after those.
         others[1] = timelines.load(others[1])
     restored = [shadow.load(item, policies) for item in shadows]
-    return convert([timelines.load(timeline), timeouts, restored, *others], SeatRecording)
+    recording = convert([timelines.load(timeline), timeouts, restored, *others], SeatRecording)
+    recording.last = recording.last or recording.fold
+    recording.fold = None
+    return recording
 
 
 def remember_user(recording: SeatRecording, seat: Seat, session: int, user: str | None) -> None:

@@ -263,7 +263,9 @@ class Timeline(Stored, frozen=True):
     replaced_policy: dict[str, Any] | None = None
     """An `audit.ReplacedPolicy`, if the turn runs under its `if_uncovered` policy."""
     replay_of: dict[str, Any] | None = None
-    """An `audit.TurnLink`, if the turn is played again after its fold (see `replays`)."""
+    """An `audit.EarlierTurn`, if the turn is played in its place (see `replays`)."""
+    follows: dict[str, Any] | None = None
+    """An `audit.EarlierTurn`, if it is unknown whether the turn is played in its place."""
 
     @property
     def id(self) -> str:
@@ -322,7 +324,9 @@ class Timeline(Stored, frozen=True):
         if self.replaced_policy is not None:
             data["replaced_policy"] = cast("audit.ReplacedPolicy", self.replaced_policy)
         if self.replay_of is not None:
-            data["replay_of"] = cast("audit.TurnLink", self.replay_of)
+            data["replay_of"] = cast("audit.EarlierTurn", self.replay_of)
+        if self.follows is not None:
+            data["follows"] = cast("audit.EarlierTurn", self.follows)
         return to_cloudevent(TYPE, self.id, self.at, f"{self.table_id}/{self.seat}", dict(data))
 
 

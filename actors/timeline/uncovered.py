@@ -92,7 +92,8 @@ def follow(recording: SeatRecording, event: Event, outcome: Outcome) -> Iterator
     outages = past_outage_entries(outcome, since, until=None)
     entry = replace(entry, verdict="applied", transition=closing.id)
     timeline = timeline.add(*outages, entry)
-    recording.fold = replays.follow_ending(recording.fold, timeline)
+    yield from replays.rebuild_record(recording.last, timeline)
+    recording.last = replays.follow_ending(timeline)
     yield replace(timeline, at=outcome.at)
 
 
@@ -138,9 +139,9 @@ def drop_turn(recording: SeatRecording, at: int) -> SeatRecording:
     shadows and the sessions' users are discarded.
     """
     if recording.timeline is None:
-        return SeatRecording(uncovered=recording.uncovered, fold=recording.fold)
+        return SeatRecording(uncovered=recording.uncovered, last=recording.last)
     lost = recording.timeline.add(uncovered_entry(at, LOST))
-    return SeatRecording(uncovered=lost, fold=recording.fold)
+    return SeatRecording(uncovered=lost, last=recording.last)
 
 
 def add_earlier_pause(timeline: Timeline, table: Table) -> Timeline:
@@ -191,7 +192,7 @@ def _new_refused_timeline(recording: SeatRecording, step: Refusal) -> Timeline |
         cards=start.cards if isinstance(start, DiscardTurn) else (),
     )
     timeline = timeline.add(refusal_entry(step, timeline), uncovered_entry(step.at, REFUSED))
-    timeline = replays.mark_replay(timeline, recording.fold, is_refused=True)
+    timeline = replays.mark_replay(timeline, recording.last, is_refused=True)
     return add_earlier_pause(timeline, step.table)
 
 
@@ -214,7 +215,7 @@ def _new_lost_timeline(recording: SeatRecording, event: Event, outcome: Outcome)
         policy=NO_POLICY,
     )
     timeline = timeline.add(uncovered_entry(outcome.at, LOST))
-    return replays.mark_replay(timeline, recording.fold)
+    return replays.mark_replay(timeline, recording.last)
 
 
 def _is_left_to_engine(event: Event, timeline: Timeline) -> bool:

@@ -44,16 +44,18 @@ const ENDINGS = {
   no_action: "No action reported",
   uncovered: "Left to the engine",
   unconfirmed: "Not confirmed",
-  played_again: "Played again: the fold did not stand",
+  played_again: "Played again: this turn did not stand",
 };
 
-/** Render how a turn ended. `rule` is set only if the service's decision is the turn's outcome. */
-export function renderEnding({ how, action, card, rule, shadow, uncovered }) {
+/** Render how a turn ended. `rule` is set only if the service's decision is the turn's outcome.
+    While a turn is provisional, the engine's confirmation may still be on its way. */
+export function renderEnding({ how, action, card, rule, shadow, uncovered }, isProvisional) {
+  const doubt = isProvisional ? "Not known yet" : ENDINGS.unconfirmed;
   const chip = (text) => [" ", el("span", { class: "chip" }, text)];
   const origin = uncovered && how === "fallback" ? "by the engine's timer" : ENDINGS[how];
   return [
     rule
-      ? [renderDecision({ action, card, rule }), how === "unconfirmed" && chip(ENDINGS[how])]
+      ? [renderDecision({ action, card, rule }), how === "unconfirmed" && chip(doubt)]
       : [action && [el("strong", {}, renderId(action), card && ` ${printable(card)}`), " "], origin],
     uncovered && how !== "uncovered" && chip(ENDINGS.uncovered),
     shadow && chip("Shadow"),

@@ -72,6 +72,7 @@ function showReport({ coverage, ...report }) {
   const { shadow, turns, disconnects } = report;
   showIfChanged(byId("figures"), report, () => [
     report.warnings.length > 0 && renderNotice("warning", "Damaged records", report.warnings),
+    report.notice && renderNotice("warning", "No records for this period", [report.notice]),
     shadow && renderShadow(shadow),
     shadow && turns > 0 && el("h2", {}, "Live turns"),
     (!shadow || turns > 0) && renderLive(report),
@@ -84,14 +85,18 @@ function renderLive(report) {
   const { disconnects, returned, actions, late_disconnects: lateDisconnects } = report;
   const share = `${formatNumber(returned)} (${Math.round((100 * returned) / disconnects)}%)`;
   const totals = {
+    "Recorded turns": formatNumber(report.turns),
     "Turns with a disconnect": formatNumber(disconnects),
     "Returned in time": disconnects > 0 ? share : NO_VALUE,
     "Automatic actions": formatNumber(sum(actions.map((row) => row.count))),
     "Late disconnects": formatNumber(sum(lateDisconnects.map((row) => row.count))),
     "Engine fallbacks": formatNumber(report.fallbacks),
+    "Not confirmed": formatNumber(report.unconfirmed),
   };
+  const losses = new URLSearchParams([["at_fault", "1"], ...readAddress()]);
   return [
     renderProperties(totals, "stats"),
+    el("p", {}, el("a", { href: `/turn?${losses}` }, "Turns lost while the operator was at fault")),
     el("h2", {}, "Disconnects per day"),
     disconnects > 0 ? renderDays(report.days) : el("p", { class: "empty" }, "None"),
     renderSection("Automatic actions by rule", actions, [

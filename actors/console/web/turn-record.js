@@ -74,10 +74,11 @@ export function renderTurn(turn, headingTag = "h2") {
       Turn: renderId(record.turn_id),
       Started: entries[0]?.kind === "uncovered" ? null : formatDateTime(start),
       Policy: record.policy?.name ? renderId(record.policy.name) : null,
-      Outcome: turn.ending && renderEnding(turn.ending),
+      Outcome: turn.ending && renderEnding(turn.ending, turn.is_provisional),
       Decision: decision && !turn.ending?.rule ? renderDecision(decision) : null,
       "Rule source": turn.rule_source && printable(turn.rule_source),
       "At the deadline": atDeadline && formatPresence(atDeadline.presence),
+      "Held for": record.facts?.held_ms ? formatDuration(record.facts.held_ms) : null,
       Delay: decision && renderDelay(decision.late_ms),
     }),
     sessions.length > 0 && renderSessions(sessions),
@@ -167,6 +168,8 @@ function describeEntry(entry) {
         title: `Player cut off: the clock stops for ${formatDuration(entry.stop_ms)}`,
         properties: { Start: formatPreciseTime(entry.start) },
       };
+    case "hold":
+      return describeHold(entry);
     case "advice":
       return { title: `Advice: ${humanize(entry.advice)}`, properties: formatValues(fields) };
     case "late_disconnect":
@@ -231,6 +234,18 @@ function describeLateDisconnect({ disconnected_at: time, ...fields }) {
   return {
     title: isLeave(fields) ? "Player left the table, reported late" : "Disconnect reported late",
     properties: { "Event time": formatPreciseTime(time), ...formatValues(fields) },
+  };
+}
+
+function describeHold({ cause, start, end, until }) {
+  return {
+    title: "Turn held: no gateway was serving",
+    properties: {
+      Cause: renderId(cause),
+      Start: formatPreciseTime(start),
+      "Clock stopped until": formatPreciseTime(end),
+      "New deadline": formatPreciseTime(until),
+    },
   };
 }
 

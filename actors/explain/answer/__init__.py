@@ -39,13 +39,16 @@ def explain_outcome(story: Story) -> str:
     return " ".join(explain_sentences(story))
 
 
-def explain_sentences(story: Story, *, is_simulated: bool = False) -> list[str]:
+def explain_sentences(
+    story: Story, *, is_simulated: bool = False, is_provisional: bool = False
+) -> list[str]:
     """Explain the outcome of a turn.
 
     Args:
         story: The turn.
         is_simulated: Whether the console has simulated the turn. If so, the sentences about the
             engine's confirmation, and about the extra time that the report counts, are left out.
+        is_provisional: Whether the record of the turn's closing may still be on its way.
 
     Returns:
         Sentences that are safe to print. The first states what happened at the table, which is
@@ -61,7 +64,8 @@ def explain_sentences(story: Story, *, is_simulated: bool = False) -> list[str]:
     sentences = [headline]
     sentences += outcome.describe_reused_ids(story)
     sentences += ending_details
-    sentences += outcome.describe_replayed_fold(story)
+    sentences += outcome.describe_restart(story)
+    sentences += outcome.describe_earlier_turn(story)
 
     if ending.is_engine_timed:
         if ending.how is How.UNCOVERED and not is_simulated:
@@ -79,7 +83,7 @@ def explain_sentences(story: Story, *, is_simulated: bool = False) -> list[str]:
     if decision:
         sentences += outcome.describe_delivery(story, decision)
         if not is_simulated:
-            sentences += outcome.describe_confirmation(ending)
+            sentences += outcome.describe_confirmation(ending, is_provisional=is_provisional)
     if ending.decision or ending.how in {How.ENGINE, How.FALLBACK}:
         sentences += presence.describe_unobserved(story)
     return [escape_unprintable(sentence) for sentence in sentences]

@@ -18,6 +18,7 @@ from actors.explain.phrases import (
 from actors.explain.record import (
     Decision,
     Event,
+    Link,
     elapsed,
 )
 from actors.explain.story import Story
@@ -69,11 +70,12 @@ _ORIGINS = {
     How.OTHER_ACTION: "an action",
 }
 _FATES = {How.OTHER_ACTION: "", How.NO_ACTION: ", and no engine confirmed it"}
+_RULES_THAT_BLAME = (Rule.TURN_TIMEOUT, Rule.BRING_IN_POSTED, Rule.STOOD_PAT)
 _GRACE_RULES = (Rule.GRACE_EXPIRED, Rule.CHECK_AFTER_GRACE)
 
 
 def describe_replay(story: Story) -> Iterator[str]:
-    """If a turn's fold did not stand, state how the turn ended when it was played again."""
+    """If a turn did not stand, state how the turn ended when it was played again."""
     replay = story.replay
     if replay is None:
         return
@@ -86,15 +88,28 @@ def describe_replay(story: Story) -> Iterator[str]:
     else:
         yield f"Played again: the engine acted for the player{action} at {time}."
     yield (
-        f"This turn's fold did not stand, because an engine started turn {replay.turn_id} in its"
+        f"This turn did not stand, because an engine started turn {replay.turn_id} in its"
         f" place at {format_time_of_day(replay.started_at)}."
     )
 
 
-def describe_replayed_fold(story: Story) -> Iterator[str]:
-    """If a turn was played in place of a fold, name the fold's turn."""
-    if fold := story.replay_of:
-        yield f"This turn was played in place of turn {fold.turn_id}, whose fold did not stand."
+def describe_earlier_turn(story: Story) -> Iterator[str]:
+    """Describe the turn in whose place this one was played, or may have been."""
+    if link := story.replay_of:
+        yield f"This turn was played in place of turn {link.turn_id}, which did not stand."
+        if link.by == How.PLAYER:
+            yield f"The player had acted{_format_action(link)}, but the engine lost that action."
+    elif link := story.follows:
+        yield f"Another engine had started the player's previous turn, {link.turn_id}."
+        if link.by:
+            who = "The player" if link.by == How.PLAYER else "The engine"
+            yield f"{who} acted{_format_action(link)} in that turn."
+        yield "The amounts are the same, and it is not known whether this turn repeats that one."
+
+
+def _format_action(link: Link) -> str:
+    action = f" ({link.action})" if link.action else ""
+    return f"{action} at {format_time_of_day(link.ended_at or '')}"
 
 
 def describe_ending(story: Story) -> Iterator[str]:
@@ -162,6 +177,12 @@ def _describe_closing(ending: Ending) -> str:
     return f"The engine applied {origin}{action} at {time}."
 
 
+def describe_restart(story: Story) -> Iterator[str]:
+    """State that another engine closed the turn."""
+    if story.was_restarted:
+        yield f"Another engine ({story.ending.source}) had taken the table over."
+
+
 def describe_denied_protection(decision: Decision) -> Iterator[str]:
     """State that the reason for the disconnect excluded all-in protection."""
     if reason := decision.protection_denied_for:
@@ -214,6 +235,8 @@ def _format_reason(story: Story, decision: Decision) -> str:
         return "time ran out, and this was the rightmost card, which the player had also selected"
     if rule == Rule.RIGHTMOST_CARD and story.unmatched_choice:
         return "time ran out with no valid selection, and this was the rightmost card"
+    if story.fault and rule in _RULES_THAT_BLAME:
+        return "time ran out in a turn that a failure on the operator's side had affected"
     if rule not in _REASONS:
         return f"rule {rule} applied"
     return _REASONS[rule].format(absent=_format_absence(story))
@@ -329,10 +352,12 @@ def describe_delivery(story: Story, decision: Decision) -> Iterator[str]:
         yield from _describe_delay(story, decision)
 
 
-def describe_confirmation(ending: Ending) -> Iterator[str]:
+def describe_confirmation(ending: Ending, *, is_provisional: bool) -> Iterator[str]:
     """State whether the engine has confirmed the decision."""
     # A client confirms a decision before the backend's own code has applied or saved it.
-    if ending.how is How.UNCONFIRMED:
+    if ending.how is How.UNCONFIRMED and is_provisional:
+        yield "It is not known yet whether an engine has received the decision."
+    elif ending.how is How.UNCONFIRMED:
         yield "No engine has confirmed that it received the decision."
     elif ending.how is How.APPLIED:
         time = format_time_of_day(ending.reported_at)

@@ -40,7 +40,9 @@ def describe_presence_at_deadline(story: Story) -> Iterator[str]:
         yield from _describe_connected(story)
     else:
         yield _describe_absence(story)
-        if story.connected_timeout:
+        if story.connected_timeout and story.connection.is_leave_at(facts.disconnected_at):
+            yield "The service learned of that too late to give them extra time."
+        elif story.connected_timeout:
             yield "They still counted as connected when the turn ended, and got no extra time."
     if facts.disconnects > 1:
         yield f"The service lost contact with the player {facts.disconnects} times in this turn."

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 
 from actors.explain.phrases import (
+    FAULTS,
+    describe_hold,
     describe_outage,
     describe_stop,
     format_interval,
@@ -13,23 +15,13 @@ from actors.explain.record import (
     CutOff,
     Decision,
     GracePeriod,
+    Hold,
     Outage,
     elapsed,
 )
 from actors.explain.story import Story
 from statecharts.base.formatting import format_duration, format_time_of_day, pluralize
-from statecharts.base.states import Impairment
 from statecharts.base.time import MILLISECOND
-
-_IMPAIRMENTS: Mapping[str, str] = {
-    Impairment.GATEWAY_SILENT: "a gateway of the player's stopped sending heartbeats",
-    Impairment.GATEWAY_RESET: "a gateway of the player's was reset or stopped",
-    Impairment.OUTAGE: "the service or its broker was unavailable",
-    Impairment.HANDOVER: "the table was without a worker for a time",
-    Impairment.CLOCK_STEP: "the worker's clock jumped",
-    Impairment.LATE_START: "the turn's start reached the service late",
-    Impairment.LATE_EVENT: "a pause, resume or extension reached the service late",
-}
 
 
 def describe_wait(story: Story, decision: Decision) -> Iterator[str]:
@@ -60,8 +52,11 @@ def describe_postponements(story: Story) -> Iterator[str]:
         until = format_time_of_day(extra.until)
         yield f"A reconnect shortly before the turn ended gave the player until {until} to act."
 
+    yield from _describe_holds(story)
     for entry in story.select(CutOff):
-        if not story.ending.precedes(entry.at):
+        if story.facts.held_ms:
+            yield f"The player was cut off at {format_time_of_day(entry.start)}."
+        elif not story.ending.precedes(entry.at):
             yield f"The player was cut off, so the turn's clock stopped {describe_stop(entry)}."
     if story.was_paused:
         yield "The table was paused during the turn, which stopped its clock."
@@ -69,6 +64,19 @@ def describe_postponements(story: Story) -> Iterator[str]:
         time = format_time_of_day(resume.effective_time)
         arrival = format_time_of_day(resume.at)
         yield f"The table was resumed at {time}, but that reached the service only at {arrival}."
+
+
+def _describe_holds(story: Story) -> Iterator[str]:
+    facts = story.facts
+    if not facts.held_ms:
+        return
+    for hold in story.select(Hold):
+        yield f"The turn was held: {describe_hold(hold)}."
+    held = format_duration(facts.held_ms * MILLISECOND)
+    text = f"That stopped the turn's clock for {held}, including any time to reconnect"
+    if cut_off := (facts.stopped_ms - facts.held_ms) * MILLISECOND:
+        text += f", and the cut-off stop for another {format_duration(cut_off)}"
+    yield f"{text}."
 
 
 def describe_grace_period(story: Story) -> Iterator[str]:
@@ -140,23 +148,27 @@ def describe_impairment(story: Story) -> Iterator[str]:
     """State that a failure on the operator's side impaired the turn, and so made it free."""
     facts = story.facts
     if facts.impairment and not story.ending.is_engine_timed:
-        cause = facts.impairment
-        yield f"The operator was at fault: {_IMPAIRMENTS.get(cause, cause)}."
+        cause = FAULTS.get(facts.impairment, facts.impairment)
+        if story.is_precaution:
+            yield f"The player had already disconnected when {cause}."
+            yield "It is not known whether that kept them from returning."
+        else:
+            yield f"The operator was at fault: {cause}."
         yield "The turn was impaired, so it got the most time that the policy allows, uncharged."
 
 
 def describe_time_bank(story: Story) -> Iterator[str]:
-    """State how much of the player's time bank the turn used."""
-    charge = story.bank_use
-    if charge is None:
+    """State for how long the time bank ran. Only the engine knows what it then charged."""
+    use = story.bank_use
+    if use is None:
         return
-    bank = "the player's time bank"
-    if charge.bank is not None:
-        bank += f" of {format_duration(charge.bank)}"
-    if charge.is_used_up:
-        yield f"The turn used up {bank}."
+    bank = "The player's time bank"
+    if use.bank is not None:
+        bank += f" of {format_duration(use.bank)}"
+    if use.is_used_up:
+        yield f"{bank} ran to its end."
     else:
-        yield f"The turn used {format_duration(charge.used)} of {bank}."
+        yield f"{bank} ran for {format_duration(use.used)}."
 
 
 def describe_extra_time(story: Story) -> Iterator[str]:

@@ -74,6 +74,7 @@ class Dataset:
             "dead_letters": sum(group["count"] for group in self.dead_letters),
             "seats": [{**seat, "as_of": timestamp(last_tick)} for seat in self.seats],
             "omitted_seats": self.omitted_seats,
+            "unconfirmed": {"total": 0, "turns": []},
             "recent": {"minutes": 10, "decisions": 20, "late": 0},
             "decisions": {
                 "since": timestamp(now - timedelta(hours=self.hours)) if self.hours else None,
@@ -130,8 +131,8 @@ class Dataset:
         shadow = ShadowReport(summary, *figures, examples, timeouts)
         protected = [{"player_id": player, "count": 2} for player in players]
         free = [{"player_id": player, "turns": 2, "free_ms": 86_000} for player in players]
-        lists = days, actions, late, users, protected, free, protected
-        return Report(None, None, COVERAGE, 200, 140, 105, *lists, 3, shadow)
+        lists = days, actions, 1, late, users, protected, free, protected
+        return Report(None, None, COVERAGE, None, 200, 140, 105, *lists, 3, shadow)
 
 
 def timestamp(at: datetime) -> str:

@@ -14,7 +14,7 @@ from actors.archive.database import Archive
 from actors.archive.queries import TurnFilter, coverage, find_turns
 from actors.archive.records import to_record
 from actors.archive.schema import Kind, records, state
-from actors.console.archive import HOUR, MINUTE, query, read_statistics, transitions_taken
+from actors.console.archive import HOUR, MINUTE, query, read_statistics
 from statecharts.base.time import to_rfc3339
 from tests.support.archiver import new_archive
 from tests.support.console.client import Client, in_state, running_console
