@@ -48,6 +48,7 @@ CACHE_SECONDS = 0.9
 LOG_SECONDS = 60.0
 """A lookup that a page keeps repeating is logged again only after this long."""
 EVENT_STREAM = "text/event-stream"
+_ID_NAMES = ("turn", "table", "hand", "player")
 _DATE = re.compile(r"\d{4}-?\d\d-?\d\d\s*(Z|UTC)?", re.IGNORECASE)
 _DAY = 86_400 * SECOND
 Endpoint = Callable[[Request], Awaitable[Response]]
@@ -250,14 +251,14 @@ class Api:
 
 
 def _parse_filter(request: Request) -> TurnFilter:
-    ids = {name: _parse_id(request, name) for name in ("turn", "hand", "table", "player")}
+    turn, table, hand, player = (_parse_id(request, name) for name in _ID_NAMES)
     since = _parse_time(request, "since")
     until = _parse_time(request, "until")
     if until is not None and _DATE.fullmatch(request.query_params["until"].strip()):
         until += _DAY  # A date in the field To includes that day.
     if since is not None and until is not None and until <= since:
         raise _invalid("until", "To must be later than From.")
-    return TurnFilter(**ids, since=since, until=until)
+    return TurnFilter(turn, table, hand, player, since, until)
 
 
 def _parse_id(request: Request, name: str) -> str | None:

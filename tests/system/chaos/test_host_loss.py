@@ -16,7 +16,7 @@ import pytest
 import sqlalchemy as sa
 
 import seatwarden_client as sw
-from actors.archive.chain import load_bodies
+from actors.archive.chain import decompress, load_bodies
 from actors.archive.database import Archive
 from actors.archive.schema import Kind, records
 from actors.broker.node import Installation
@@ -179,7 +179,7 @@ async def check_copies(game: Game, reader_url: str, archive: Archive) -> None:
     def archived() -> list[dict[str, object]]:
         with archive.read() as db:
             bodies = db.scalars(sa.select(records.c.body).where(records.c.kind == Kind.DECISION))
-            return load_bodies(db, bodies)
+            return load_bodies(db, [decompress(body) for body in bodies])
 
     connection = await connect_reader(reader_url)
     try:

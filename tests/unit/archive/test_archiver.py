@@ -9,7 +9,7 @@ import pytest
 import sqlalchemy as sa
 
 from actors.archive.archiver import Archiver
-from actors.archive.chain import load_bodies
+from actors.archive.chain import decompress, load_bodies
 from actors.archive.database import Archive, ArchiveError
 from actors.archive.queries import coverage
 from actors.archive.schema import records, unreadable
@@ -59,7 +59,7 @@ class Setup:
     def bodies(self, kind: str) -> list[Any]:
         query = sa.select(records.c.body).where(records.c.kind == kind).order_by(records.c.seq)
         with self.archive.read() as db:
-            return load_bodies(db, db.scalars(query))
+            return load_bodies(db, [decompress(body) for body in db.scalars(query)])
 
     def stored(self) -> list[int]:
         return [int(body["id"]) for body in self.bodies("late_disconnect")]

@@ -97,6 +97,9 @@ def test_a_player_who_stalls_a_gateway_for_protection_is_ranked_first(archive_ur
                 TimedEvent("gateway.heartbeat", at + second, beat, source=GATEWAY, subject="")
             )
         events.append(TimedEvent("turn.acted", at + 59, {**ids, "by": "decision"}))
+    events.append(
+        TimedEvent("turn.acted", 59, {**DECISION_APPLIED, "action": None}, subject="t2/1")
+    )
     policy = {**NO_GRACE, "all_in_protection": {"uses": 1}}
     driver = play_with_policy(policy, *sorted(events, key=lambda event: event.arrival))
     with archived(archive_url, driver):

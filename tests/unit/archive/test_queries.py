@@ -301,9 +301,8 @@ def test_report_counts_each_turn_once(archive_url: str) -> None:
     command = partial(invoke, "archive", "report", "--archive", archive_url)
     report = json.loads(command("--json").stdout)
     assert report["days"] == [{"day": "2026-03-01", "turns": 3, "disconnects": 2, "returned": 1}]
-    assert report["actions"] == [
-        {"rule": rule, "action": "fold", "count": 1} for rule in ("grace-expired", "turn-timeout")
-    ]
+    assert report["actions"] == [{"rule": "grace-expired", "action": "fold", "count": 1}]
+    assert report["unconfirmed"] == 1
     assert report["late_disconnects"] == [{"gateway": "/gw", "count": 1}]
     assert report["extra_time"] == [
         {"player_id": "p9", "turns": 2, "returned": 1, "extra_ms": 41_000}

@@ -13,8 +13,9 @@ import yaml
 from actors.archive import chain, retention
 from actors.archive.database import Archive
 from actors.archive.queries import Coverage, TurnFilter, find_decisions, find_turns, policy_text
-from actors.archive.records import to_record
+from actors.archive.records import VerificationError, to_record
 from actors.archive.report import build_report
+from actors.archive.schema import stories
 from actors.archive.verification import verify
 from actors.explain.story import read_story
 from actors.policy import load_bundled
@@ -144,7 +145,8 @@ def test_a_later_record_cannot_reword_or_move_a_turn(tmp_path: Path) -> None:
 def test_a_later_record_cannot_make_a_turn_unexplainable(tmp_path: Path) -> None:
     spoiled = forge(CLOSED, entries=[*ENTRIES, {"kind": "event", "at": CLOSED["time"]}])
     store(path := tmp_path / "a.db", DECIDED)
-    append(path, spoiled, CLOSED)
+    append(path, forge(CLOSED), body=spoiled)
+    append(path, CLOSED)
     assert look_up(path) == [CLOSED["data"]]
 
 
@@ -161,6 +163,20 @@ def test_a_late_disconnect_has_the_fields_that_readers_need(field: str) -> None:
     del report["data"][field]
     with pytest.raises(KeyError):
         to_record(report)
+
+
+@pytest.mark.parametrize(
+    "change",
+    [stories.update().values(stands=0), stories.delete().where(stories.c.seq < 4)],
+    ids=["edited", "deleted"],
+)
+def test_a_changed_story_fails_even_a_check_from_a_saved_head(archive_url: str, change) -> None:
+    store(archive_url, DECISION, DECIDED, CLOSED)
+    with Archive(archive_url, writable=True) as archive, archive.write() as db:
+        head = verify(db)
+        db.execute(change)
+        with pytest.raises(VerificationError, match="story_altered"):
+            verify(db, head, full=True)
 
 
 def test_a_gap_cannot_write_to_the_terminal() -> None:
@@ -199,7 +215,8 @@ def test_reused_ids_are_pointed_out_and_hide_nothing(tmp_path: Path) -> None:
     [earlier] = play(TimedEvent("turn.started", -200, TURN), replace(CALLED, seconds=-199)).records
     append(
         path,
-        forge(
+        forge(earlier),
+        body=forge(
             earlier,
             sessions=[1],
             facts=None,

@@ -23,7 +23,9 @@ from packaging.version import Version
 from actors import policy as policies
 from actors.archive import retention
 from actors.archive.database import Archive
+from actors.archive.queries import TurnFilter, find_losses
 from actors.archive.records import _find_digest, to_record
+from actors.archive.report import build_report
 from actors.archive.schema import Kind, records
 from actors.broker.topology import AUDIT
 from actors.broker.transport import Message
@@ -182,6 +184,17 @@ def test_archive_is_valid_after_an_upgrade(release: str, archive_url: str) -> No
         result = invoke(*command.split(), SEATWARDEN_ARCHIVE_URL=archive_url)
         assert result.exit_code == 0, result.output
         assert "Skipped" not in result.output
+
+
+def test_old_turns_count_after_the_migration(archive_url: str) -> None:
+    restore("1.1.0", archive_url)
+    with Archive(archive_url) as archive, archive.read() as db:
+        report = build_report(db)
+        losses = find_losses(db, TurnFilter(), 10).turns
+    # The fold at the table "replayed" was applied too, but did not stand.
+    assert report.actions == [{"rule": "grace-expired", "action": "fold", "count": 1}]
+    assert report.disconnects == 1
+    assert [turn["data"]["table_id"] for turn in losses] == ["folded", "late"]
 
 
 def test_this_release_is_recorded_with_every_kind_of_record(archive_url: str) -> None:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import threading
 import tracemalloc
-from typing import Any
 
 import pytest
 
@@ -214,22 +213,3 @@ async def test_a_frozen_database_withdraws_the_statistics_until_it_responds(
 async def test_player_data_needs_the_token(secured: Client) -> None:
     for path in ("turns", "turn", "report"):
         assert (await secured.get(f"/api/{path}")).status == 401
-
-
-def test_only_transitions_are_counted() -> None:
-    entries = [
-        {"kind": "event", "transition_id": "a", "verdict": "applied"},
-        {"kind": "transition", "transition_id": "a"},
-        {"kind": "event", "transition_id": "b", "verdict": "ignored"},
-        {"kind": "event", "transition_id": "c", "verdict": "applied"},
-        {"kind": "event", "transition_id": None, "verdict": "refused"},
-        {"kind": "decision", "rule": "r"},
-        {"kind": "transition", "transition_id": "d", "late_ms": 3},
-        {"kind": "event", "transition_id": "f", "verdict": "applied"},
-        {"kind": "transition", "transition_id": "e"},
-        {"kind": "transition", "transition_id": "f"},
-    ]
-    data: Any = {"entries": entries}
-    assert [*transitions_taken(data)] == [
-        ("a", None), ("d", 3), ("e", None), ("f", None),
-    ]  # fmt: skip

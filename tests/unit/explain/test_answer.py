@@ -278,6 +278,7 @@ def test_failure_detected_after_the_reconnect_is_the_operators() -> None:
 def test_every_impairment_is_put_into_words(cause: Impairment) -> None:
     data = play(*FOLDED).records[-1]["data"]
     data["facts"]["impairment"] = cause.value
+    data["facts"]["lost_to_gateway"] = True
     [sentence] = (item for item in explain_sentences(data) if "at fault" in item)
     assert not sentence.endswith(f": {cause}.")
 

@@ -139,8 +139,8 @@ def test_only_the_repeated_turn_is_recorded(tmp_path: Path) -> None:
     [
         pytest.param([CONFIRMED], {"hand_id": "h78"}, id="next hand"),
         pytest.param([CONFIRMED], {"player_id": "p2"}, id="another player"),
-        pytest.param([act(23.1, FIRST, "call")], {}, id="action crossed the decision"),
-        pytest.param([act(23.1, FIRST, "check", "decision")], {}, id="engine checked"),
+        pytest.param([act(23.1, FIRST, "call")], NEXT_STREET, id="action crossed the decision"),
+        pytest.param([act(23.1, FIRST, "check", "decision")], NEXT_STREET, id="engine checked"),
         pytest.param([], NEXT_STREET, id="report of a call was lost"),
         pytest.param([cancel(39)], NEXT_STREET, id="call was saved before the crash"),
         pytest.param([CONFIRMED, HAND_ENDED], NEXT_STREET, id="hand id reused"),

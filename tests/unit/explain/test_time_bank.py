@@ -1,4 +1,4 @@
-"""Every turn that is charged time bank is recorded, and its reply states the charge."""
+"""Every turn that is charged time bank is recorded, and its reply says how long the bank ran."""
 
 from typing import Any
 
@@ -25,29 +25,29 @@ def test_turn_is_recorded_if_it_is_charged(at: float, arrives: float, charges: l
 @pytest.mark.parametrize(
     ("events", "answer", "reply"),
     [
-        ([act(26, FIRST, "call")], "used 6 s of", "used 6 s of your time bank."),
-        ([FOLDED], "used up", "used up your time bank of 10 s."),
-        ([act(31, FIRST, "call")], "used up", "used up your time bank of 10 s."),
+        ([act(26, FIRST, "call")], "for 6 s", "6 s"),
+        ([FOLDED], "to its end", "its full 10 s"),
+        ([act(31, FIRST, "call")], "to its end", "its full 10 s"),
         pytest.param(
             [TimedEvent("turn.acted", 27, act(27, FIRST, "call").data, 34)],
-            "used 7 s of",
-            "used 7 s of your time bank.",
+            "for 7 s",
+            "7 s",
             id="action crossed the decision",
         ),
     ],
 )
 def test_charge_is_stated(events: list[TimedEvent], answer: str, reply: str) -> None:
     page = explain(STARTED, *events)
-    assert f"The turn {answer} the player's time bank of 10 s." in page["explanation"]
-    assert f"This turn {reply}" in page["reply"]
+    assert f"The player's time bank of 10 s ran {answer}." in page["explanation"]
+    assert f"Your time bank ran for {reply}." in page["reply"]
 
 
 def test_reply_to_a_player_who_acted_gives_the_times() -> None:
     reply = explain(STARTED, close(18), join(24, NEW_SESSION), act(26, FIRST, "call"))["reply"]
     assert reply == (
         "Your turn in hand h77 started at 20:15:00 UTC on 2026-03-01. Our contact with you was"
-        " interrupted, and resumed at 20:15:24. You acted (call) at 20:15:26. This turn used 6 s of"
-        " your time bank."
+        " interrupted, and resumed at 20:15:24. You acted (call) at 20:15:26. Your time bank ran for"
+        " 6 s."
     )
 
 
@@ -70,7 +70,7 @@ def test_reply_to_a_player_who_acted_gives_the_times() -> None:
 def test_no_charge_is_claimed_for_a_turn_that_had_none(events: list[TimedEvent]) -> None:
     page = explain(*events)
     assert "time bank" not in (page["reply"] or "")
-    assert "The turn used" not in " ".join(page["explanation"])
+    assert "time bank" not in " ".join(page["explanation"])
 
 
 def reply_without_session(*events: TimedEvent, **fields: Any) -> str:

@@ -1,0 +1,236 @@
+"""Every story can be printed, and none contradicts the ledger of a room that crashes."""
+
+import json
+import re
+from collections import Counter
+from copy import deepcopy
+from dataclasses import dataclass, field
+from functools import cache
+from pathlib import Path
+from random import Random
+from tempfile import TemporaryDirectory
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from actors.archive.queries import TurnFilter, find_losses, find_turns
+from actors.archive.records import MALFORMED
+from actors.archive.report import build_report
+from actors.archive.turns import combine
+from actors.archive.verification import verify
+from actors.console.turns import UNSUPPORTED_RECORD, describe_record, summarize_record
+from actors.explain.formatting import format_loss, format_turn
+from actors.explain.story import read_story
+from actors.timeline.late_reports import merge
+from statecharts.base.time import SECOND
+from statecharts.messages.outputs import DecisionMade
+from tests.property.turns import Script, Table
+from tests.support.audit import archived
+from tests.support.holds import held_turn
+from tests.support.recorded import RecordedShard
+from tests.support.timelines import POLICIES, SESSION, START, ShardDriver, TimedEvent
+
+# -- Any record that can be read can be printed
+
+VALUES = [None, True, -1, 0, 2**62, 1e18, "", "x", "-", "1970-01-01T00:00:00Z", [], ["x"], {}]
+
+
+@cache
+def list_records():
+    scripts = [
+        Script([(5000, "drop"), (25_000, "connect"), (900, "outage")], time_bank=8000),
+        Script([(2000, "pause"), (5000, "crash")], "other", policy="both"),
+        Script([], late_disconnect=True, is_discard=True),
+        Script([(5000, "drop")], "engine", is_shadow=True),
+        Script([(9000, "fallback_in_outage")], starts_late=True),
+    ]
+    drivers = [held_turn(), *(Table(script, "t1").driver for script in scripts)]
+    records = [merge(combine(driver.records), driver.late_reports) for driver in drivers]
+    room = Room()
+    room.play([Move("call", "before saving"), Move("timeout", None)])
+    room.start("uncovered", {"format": "tournament", "to_call": 0})
+    room.send("table.paused", {}, "t1")
+    room.send("turn.acted", {"hand_id": "h0", "turn_id": "uncovered", "by": "fallback"})
+    return json.loads(json.dumps(records + room.driver.records))
+
+
+def list_places(value):
+    if isinstance(value, dict | list):
+        for key in list(value) if isinstance(value, dict) else range(len(value)):
+            yield value, key
+            yield from list_places(value[key])
+
+
+def damage(record, random):
+    """Delete a value, or replace it with an odd one or with its namesake from another record."""
+    container, key = random.choice(list(list_places(record["data"])))
+    donor = random.choice(list_records())["data"]
+    namesakes = [other[name] for other, name in list_places(donor) if name == key]
+    kind = random.random()
+    if kind < 0.25:
+        del container[key]
+    else:
+        container[key] = deepcopy(random.choice(namesakes if kind < 0.7 and namesakes else VALUES))
+
+
+@given(st.integers())
+def test_every_story_can_be_printed(seed):
+    random = Random(seed)
+    for original in list_records():
+        record = deepcopy(original)
+        for _ in range(random.randint(1, 3)):
+            damage(record, random)
+        try:
+            story = read_story(record["data"])
+        except MALFORMED:
+            continue
+        assert list(format_turn(record, verbose=True))
+        assert format_loss(story)
+        assert json.dumps(summarize_record(record))
+        assert describe_record(record["data"])["explanation"] != [UNSUPPORTED_RECORD]
+
+
+# -- A room with a ledger
+
+
+@dataclass(frozen=True)
+class Move:
+    """How a turn ends, and whether the engine crashes meanwhile."""
+
+    kind: str
+    crash: str | None
+    is_free_check: bool = False
+    """Whether there is nothing to call. A replay keeps the situation of its turn."""
+
+
+MOVES = st.builds(
+    Move,
+    st.sampled_from(["call", "slow call", "timeout", "other action", "hand ends", "fallback"]),
+    st.sampled_from([None, None, "before acting", "before saving", "after saving"]),
+    st.booleans(),
+)
+
+
+@dataclass
+class Room:
+    """One seat, played by an engine that saves each action after it has reported it."""
+
+    driver: ShardDriver = field(
+        default_factory=lambda: ShardDriver(RecordedShard(POLICIES, all_turns=False))
+    )
+    now: float = 0
+    engine: int = 0
+    saved: dict = field(default_factory=dict)
+    """The ledger: by turn, who chose the action that stood, and its name."""
+    undone: dict = field(default_factory=dict)
+    """The same for the turns that were started again."""
+    lost_clicks: set = field(default_factory=set)
+    """The turns that were started again although the player had acted."""
+
+    def send(self, name, data, subject="t1/4"):
+        source = f"/engines/{self.engine}"
+        self.driver.send(TimedEvent(name, self.now, data, source=source, subject=subject))
+
+    def start(self, turn_id, situation):
+        self.now += 1
+        fields = {"hand_id": "h0", "turn_id": turn_id, "player_id": "p9", "format": "cash"}
+        amounts = {"contributed": 50, "pots": [450], "big_blind": 100}
+        times = {"turn_seconds": 20, "time_bank_seconds": 5}
+        self.send("turn.started", {**fields, **amounts, **times, **situation})
+
+    def play(self, moves):
+        self.driver.send(TimedEvent("player.connected", 0, SESSION, source="/gw"))
+        situation = None
+        hand = 0
+        has_lost_click = False
+        for number, move in enumerate([*moves, Move("call", None)]):
+            turn_id = f"u{number}"
+            to_call = 0 if move.is_free_check else 100
+            situation = situation or {"hand_id": f"h{hand}", "street": turn_id, "to_call": to_call}
+            self.start(turn_id, situation)
+            if has_lost_click:
+                self.lost_clicks.add(turn_id)
+            by, action = self.end(turn_id, situation, move)
+            if move.crash in ("before acting", "before saving"):
+                self.undone[turn_id] = by, action
+                has_lost_click = by == "player" or (has_lost_click and by is None)
+            else:
+                self.saved[turn_id] = by, action
+                situation = None
+                has_lost_click = False
+                if action in ("fold", None):
+                    hand += 1
+            if move.crash:
+                self.engine += 1
+                self.driver.fail_over()
+            if move.crash == "before acting":
+                self.send("turn.cancelled", {"turn_id": turn_id})
+
+    def end(self, turn_id, situation, move):
+        """Play a turn to its end, and return who chose which action."""
+        if move.crash == "before acting":
+            self.now += 2
+            return None, None
+        by = "player"
+        action = "call" if situation["to_call"] else "check"
+        self.now += {"call": 3, "slow call": 22}.get(move.kind, 28.1)
+        if not move.kind.endswith("call"):
+            self.driver.advance_to(self.now)
+            decision = [each for each in self.driver.outputs if isinstance(each, DecisionMade)][-1]
+            by = "fallback" if move.kind == "fallback" else "decision"
+            action = "sit_out" if move.kind == "other action" else decision.action.value
+        ids = {"hand_id": situation["hand_id"], "turn_id": turn_id}
+        if move.kind == "hand ends" and move.crash != "before saving":
+            self.send("hand.ended", {"hand_id": situation["hand_id"]}, "t1")
+            return None, None
+        self.send("turn.acted", {**ids, "by": by, "action": action})
+        return by, action
+
+
+def check_reply(room, turn_id, page):
+    reply = page["reply"] or ""
+    by, action = room.saved.get(turn_id, (None, None))
+    assert (page["ending"]["how"] == "played_again") == (turn_id in room.undone)
+    assert ("The turn was played again" in reply) == (turn_id in room.undone)
+    assert ("your hand was folded" in reply) == ((by, action) == ("decision", "fold"))
+    assert ("you checked automatically" in reply) == ((by, action) == ("decision", "check"))
+    assert ("lost that action" in reply) == (turn_id in room.lost_clicks)
+    assert not re.search(r"used|charged", reply)  # The ledger may have charged less time bank.
+    if turn_id in room.lost_clicks:
+        assert "did not act in time" not in " ".join(page["explanation"])
+    if turn_id in room.saved and "You acted" in reply:
+        assert by == "player"
+        assert f"You acted ({action})" in reply
+
+
+@given(st.lists(MOVES, min_size=3, max_size=10))
+def test_no_reply_contradicts_the_ledger(moves):
+    room = Room()
+    room.play(moves)
+    with (
+        TemporaryDirectory() as directory,
+        archived(Path(directory, "archive.db"), room.driver.finish()) as db,
+    ):
+        records = find_turns(db, TurnFilter(), 100).turns
+        losses = find_losses(db, TurnFilter(since=START, until=START + 999 * SECOND), 100).turns
+        report = build_report(db)
+        verify(db)
+
+    pages = {record["data"]["turn_id"]: describe_record(record["data"]) for record in records}
+    assert room.undone.keys() <= pages.keys()
+    for turn_id, page in pages.items():
+        check_reply(room, turn_id, page)
+
+    rows = [summarize_record(record) for record in records]
+    listed = Counter(row["ending"]["action"] for row in rows if row["ending"]["rule"])
+    ledger = Counter(action for by, action in room.saved.values() if by == "decision")
+    del ledger["sit_out"]
+    assert {row["action"]: row["count"] for row in report.actions} == listed == ledger
+    assert report.fallbacks == sum(row["ending"]["how"] == "fallback" for row in rows)
+    assert (report.turns, report.disconnects) == (len(rows), 0)
+    assert [row["time"] for row in rows] == sorted((row["time"] for row in rows), reverse=True)
+
+    lost = {record["data"]["turn_id"] for record in losses}
+    assert lost == {row["turn_id"] for row in rows if row["fault"]}
+    timeouts = {turn_id for turn_id, (by, _) in room.saved.items() if by != "player"}
+    assert room.lost_clicks & timeouts <= lost <= timeouts
