@@ -9,7 +9,7 @@ from contextlib import AsyncExitStack, closing, contextmanager
 import pytest
 import sqlalchemy as sa
 
-from actors.archive.chain import load_bodies
+from actors.archive.chain import decompress, load_bodies
 from actors.archive.database import Archive
 from actors.archive.schema import records
 from actors.broker.rabbitmq import RabbitTransport
@@ -104,7 +104,7 @@ async def test_every_record_is_stored_once(
 
         with archive.read() as db:
             bodies = db.scalars(sa.select(records.c.body).order_by(records.c.seq))
-            assert load_bodies(db, bodies) == events
+            assert load_bodies(db, [decompress(body) for body in bodies]) == events
     result = await asyncio.to_thread(invoke, "archive", "verify", "--archive", archive_url)
     assert result.exit_code == 0, result.output
 

@@ -35,7 +35,7 @@ def test_concurrent_writers_build_one_chain(archive_url: str) -> None:
         list(pool.map(write, range(4)))
     with Archive(archive_url) as archive, archive.read() as db:
         rows = db.execute(records.select().order_by("seq")).mappings().all()
-        bodies = load_bodies(db, [decompress(body) for body in [row["body"] for row in rows]])
+        bodies = load_bodies(db, [decompress(row["body"]) for row in rows])
     assert bodies == [{"player_id": id_} for id_ in ids]
     assert [row["prev_hash"] for row in rows] == [GENESIS, *map(record_hash, rows[:-1])]
 

@@ -167,7 +167,7 @@ def test_turns_are_listed_in_the_order_of_their_times(archive_url):
 
 
 def crash_gateway(*events):
-    """The gateway's last heartbeat is at -20 s, and another gateway keeps serving."""
+    """Play a turn in which the player's gateway expires, and another keeps serving."""
     beat = TimedEvent("gateway.heartbeat", -20, {"ttl_seconds": 22}, source="/gw", subject="")
     everything = [
         SPARE,
@@ -216,7 +216,7 @@ def test_hold_has_its_real_length_and_cause():
     assert "the last one had stopped sending heartbeats" in text
     assert "stopped the turn's clock for 65 s" in text
     assert "fault on our side, so we stopped your clock for 65 s" in page["reply"]
-    assert "15 s from" not in text
+    assert "15 s from" not in " ".join(page["explanation"])
     story = read_story(record["data"])
     total = story.stops.holds + story.stops.cut_off + story.facts.elapsed_ms * 1000
     assert (story.stops.rest, story.loss) == (0, "no-gateway")

@@ -1,4 +1,4 @@
-"""A fold that a restarted engine has played again is never stated as the turn's outcome."""
+"""A turn that a restarted engine has played again is never stated to have stood."""
 
 from dataclasses import replace
 from pathlib import Path
@@ -128,7 +128,7 @@ def test_reply_says_how_the_new_turn_ended(
 
 
 def test_only_the_repeated_turn_is_recorded(tmp_path: Path) -> None:
-    later = [start(50, "river"), act(52, "river", "raise")]
+    later = [start(50, "river", **NEXT_STREET), act(52, "river", "raise")]
     pages = look_up(tmp_path, start(0), CONFIRMED, start(40, "again"), CALLED, *later)
     assert pages.keys() == {FIRST, "again"}
     assert "(call)" in pages[FIRST]["reply"]
