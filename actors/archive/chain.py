@@ -17,7 +17,7 @@ import re
 import secrets
 import zlib
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from itertools import islice
 from typing import Any
 
@@ -59,6 +59,17 @@ def scan(connection: sa.Connection, *conditions: sa.ColumnElement[bool]) -> sa.M
     """Stream the matching records in chain order. Use the result as a context manager."""
     query = records.select().where(*conditions).order_by(records.c.seq)
     return connection.execute(query.execution_options(yield_per=BATCH_SIZE)).mappings()
+
+
+@contextmanager
+def scan_batches(
+    connection: sa.Connection, *conditions: sa.ColumnElement[bool]
+) -> Iterator[Iterator[list[dict[str, Any]]]]:
+    """Like `scan`, but in batches of dictionaries, whose columns are much faster to read."""
+    query = records.select().where(*conditions).order_by(records.c.seq)
+    with connection.execute(query.execution_options(yield_per=BATCH_SIZE)) as rows:
+        batches = rows.partitions()
+        yield ([dict(zip(_EMPTY_ROW, row, strict=True)) for row in batch] for batch in batches)
 
 
 def look_up(

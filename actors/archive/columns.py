@@ -8,10 +8,9 @@ definition may improve, belongs in `stories` instead.
 from typing import Any
 
 from actors.explain.ending import How
-from actors.explain.record import Json
+from actors.explain.record import Json, parse_time
 from actors.explain.story import Story
 from statecharts.base.formatting import process_name
-from statecharts.base.time import from_rfc3339
 from statecharts.model.presence import Presence
 
 _NO_TIMELINE = dict.fromkeys(
@@ -48,9 +47,9 @@ def derive_turn_columns(story: Story) -> dict[str, Any]:
     if extra_ms > 0 or is_protected:
         disconnects = max(disconnects, 1)
     return {
-        "time": from_rfc3339(story.last_time),
-        "started_at": from_rfc3339(story.started_at),
-        "decided_at": from_rfc3339(story.decision.deadline) if story.decision else None,
+        "time": parse_time(story.last_time),
+        "started_at": parse_time(story.started_at),
+        "decided_at": parse_time(story.decision.deadline) if story.decision else None,
         "entry_count": len(story.entries) + story.omitted_entries,
         "ended_by": ending.by,
         "shadow": int(ending.is_shadow),
@@ -70,8 +69,8 @@ def derive_message_columns(data: Json) -> dict[str, Any]:
     """Return the derived columns of a record that concerns a turn, but is not its timeline."""
     return {
         **_NO_TIMELINE,
-        "started_at": from_rfc3339(data["started_at"]) if "started_at" in data else None,
-        "decided_at": from_rfc3339(data["deadline"]) if "deadline" in data else None,
+        "started_at": parse_time(data["started_at"]) if "started_at" in data else None,
+        "decided_at": parse_time(data["deadline"]) if "deadline" in data else None,
         "rule": data.get("rule"),
         "action": data.get("action"),
         "gateway": process_name(data["gateway"]) if "gateway" in data else None,

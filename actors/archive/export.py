@@ -20,6 +20,7 @@ from statecharts.base.time import to_rfc3339
 
 _COLUMNS = [column.name for column in records.c if column.name not in {"turn_key", "prev_hash"}]
 _FIELDS = ["player_id" if name == "player_ref" else name for name in _COLUMNS]
+_ENCODER = json.JSONEncoder(check_circular=False)
 _TIMES = ("time", "started_at", "decided_at", "disconnected_at", "returned_at", "pruned_before")
 _FORMULA_PREFIXES = tuple("=+-@'\uff1d\uff0b\uff0d\uff20")
 """The first characters for which `_to_cell` escapes a CSV cell with an apostrophe.
@@ -53,17 +54,19 @@ def export(
     to_cell = _to_visible_cell if file.isatty() else _to_cell
 
     count = 0
-    with chain.scan(db, *where) as rows:
+    with chain.scan_batches(db, *where) as batches:
         # Write the header only after the query has started the transaction's snapshot. Any output
         # then shows that the set of exported records is fixed.
         if format_ is Format.CSV:
             writer.writerow(_FIELDS)
-        for batch in rows.partitions():
+        for batch in batches:
             for fields in _read_batch(db, batch):
                 if format_ is Format.CSV:
-                    writer.writerow(to_cell(value) for value in fields.values())
+                    writer.writerow(
+                        [None if value is None else to_cell(value) for value in fields.values()]
+                    )
                 else:
-                    out.write(json.dumps(fields) + "\n")
+                    out.write(_ENCODER.encode(fields) + "\n")
                 count += 1
     return count
 
@@ -95,7 +98,7 @@ def _to_fields(db: sa.Connection, row: Row, body: dict[str, Any]) -> dict[str, A
 def _to_cell(value: object) -> object:
     """Convert a value so that a spreadsheet cannot run it as a formula."""
     if isinstance(value, dict):
-        return json.dumps(value)
+        return _ENCODER.encode(value)
     if isinstance(value, str) and _resembles_formula(value):
         return f"'{value}"
     return value

@@ -24,13 +24,12 @@ from actors.archive.columns import derive_message_columns, derive_turn_columns
 from actors.archive.database import ArchiveError, skipped_records
 from actors.archive.schema import BOUNDS, Kind, records, turn_key
 from actors.contract.audit import ComparisonData, PolicyData, PolicyVersion
-from actors.explain.record import Json
+from actors.explain.record import Json, parse_time
 from actors.explain.story import Story, read_story
 from actors.timeline import audit_messages, gaps, hands, late_reports, shadow, timeline
 from statecharts.base.digests import digest128
 from statecharts.base.formatting import escape_unprintable
 from statecharts.base.states import Trigger
-from statecharts.base.time import from_rfc3339
 from statecharts.messages.payloads import MAX_STRING_LENGTH
 from statecharts.policies.fields import JOURNAL_CONTEXT
 from statecharts.policies.policy import Policy
@@ -90,11 +89,13 @@ _MAX_POT = 10**9
 
 A pot can have 38 digits, which would overflow the column and the report's sums.
 """
-_INTEGER_BITS = {
-    column.name: 64 if isinstance(column.type, sa.BigInteger) else 32
+_INT32 = 1 - 2**31, 2**31 - 1
+_INT64 = 1 - 2**63, 2**63 - 1
+_INTEGER_BOUNDS = {
+    column.name: _INT64 if isinstance(column.type, sa.BigInteger) else _INT32
     for column in records.c
     if isinstance(column.type, sa.Integer)
-}
+} | BOUNDS
 _CHAIN_COLUMNS = {"seq", "body", "prev_hash", "hash"}
 _DERIVED = [column.name for column in records.c if column.name not in _CHAIN_COLUMNS]
 MALFORMED = (ArithmeticError, AttributeError, LookupError, TypeError, ValueError)
@@ -147,7 +148,7 @@ def _derive(event: Json, now: int) -> tuple[Record | None, Story | None]:
         return None, None
     _check_fields(kind, data)
 
-    time = now if kind is Kind.POLICY else from_rfc3339(event["time"])
+    time = now if kind is Kind.POLICY else parse_time(event["time"])
     row: dict[str, Any] = {"id": event["id"], "time": time}
     story = read_story(data) if kind is Kind.TURN else None
     if kind is Kind.HAND_END:
@@ -163,7 +164,7 @@ def _derive(event: Json, now: int) -> tuple[Record | None, Story | None]:
 
     body = event
     if kind is Kind.GAP:  # Store a worker's gap in the same form as the archiver's own gaps.
-        row["time"] = from_rfc3339(data["until"])
+        row["time"] = parse_time(data["until"])
         body = data
     return {**row, "kind": kind.value, "body": body}, story
 
@@ -272,7 +273,7 @@ def _derive_columns(row: Row, body: Json) -> tuple[Record, Story | None]:
     if kind in {Kind.GAP, Kind.UNREADABLE}:
         _check_fields(kind, body)
         if kind is Kind.GAP:
-            given["time"] = from_rfc3339(body["until"])
+            given["time"] = parse_time(body["until"])
         return given, None
 
     record, story = _derive(body, row["time"])
@@ -310,7 +311,7 @@ def _own_columns(kind: Kind, data: Any) -> dict[str, Any]:  # noqa: ANN401 - its
         case Kind.TURN:
             columns = {}
         case Kind.DECISION:
-            columns = {"time": from_rfc3339(data["deadline"]), "late_ms": data["late_ms"]}
+            columns = {"time": parse_time(data["deadline"]), "late_ms": data["late_ms"]}
         case Kind.COMPARISON:
             columns = _comparison_columns(data)
         case _:
@@ -335,16 +336,16 @@ def _comparison_columns(data: ComparisonData) -> dict[str, Any]:
         "engine_action": data["engine_action"],
         "returned": int(data["returned"]),
         "entry_count": data["revision"],
-        "disconnected_at": _parse_time(data.get("disconnected_at")),
-        "returned_at": _parse_time(data.get("returned_at")),
+        "disconnected_at": _parse_optional_time(data.get("disconnected_at")),
+        "returned_at": _parse_optional_time(data.get("returned_at")),
         "shadow": 1,
         "wait_ms": data["wait_ms"],
         "pot": _parse_pot(data["pot_big_blinds"]),
     }
 
 
-def _parse_time(time: str | None) -> int | None:
-    return None if time is None else from_rfc3339(time)
+def _parse_optional_time(time: str | None) -> int | None:
+    return None if time is None else parse_time(time)
 
 
 def _parse_pot(big_blinds: str | None) -> int | None:
@@ -356,9 +357,8 @@ def _parse_pot(big_blinds: str | None) -> int | None:
 
 def _check_value(name: str, value: object) -> None:
     """Reject a value that a database would reject, or would convert and so break the hash."""
-    if bits := _INTEGER_BITS.get(name):
-        largest = 2 ** (bits - 1) - 1
-        low, high = BOUNDS.get(name, (-largest, largest))
+    if name in _INTEGER_BOUNDS:
+        low, high = _INTEGER_BOUNDS[name]
         if type(value) is not int or not low <= value <= high:
             raise ValueError(f"{name} must be an integer from {low} to {high}")
     elif not isinstance(value, str) or len(value) > MAX_STRING_LENGTH:

@@ -126,13 +126,12 @@ def check_records(
     head = start
     filled = stories.last_filled(db)
     find_limit = lru_cache(_CACHED_PLAYERS)(partial(_find_player_limit, db))
-    with chain.scan(db, records.c.seq > start.seq, records.c.seq <= last) as rows:
-        for batch in rows.partitions():
+    with chain.scan_batches(db, records.c.seq > start.seq, records.c.seq <= last) as batches:
+        for batch in batches:
             in_batch = story_table.c.seq.between(batch[0]["seq"], batch[-1]["seq"])
             found = db.execute(story_table.select().where(in_batch))
             story_rows = {row.seq: row._asdict() for row in found}
-            for stored in batch:
-                row = dict(stored)
+            for row in batch:
                 head = _follow(head, row)
                 story_row = story_rows.get(head.seq)
                 has_story = row["kind"] in stories.KINDS and head.seq <= filled

@@ -40,12 +40,13 @@ class Time(str):
     __slots__ = ()
 
 
-_parse = lru_cache(maxsize=1024)(from_rfc3339)  # A record repeats the same few times.
+parse_time = lru_cache(maxsize=1024)(from_rfc3339)
+"""`from_rfc3339` with a cache, because a record repeats the same few times."""
 
 
 def elapsed(start: str, end: str) -> int:
     """Return the microseconds between two RFC 3339 timestamps."""
-    return _parse(end) - _parse(start)
+    return parse_time(end) - parse_time(start)
 
 
 # -- Entries
@@ -371,7 +372,7 @@ class Timeline(Struct, frozen=True, dict=True):
     @cached_property
     def decision(self) -> Decision | None:
         """The service's decision, whether or not it was applied."""
-        return next(iter(self.select(Decision)), None)
+        return next((entry for entry in self.entries if isinstance(entry, Decision)), None)
 
     @property
     def until_decision(self) -> tuple[Entry, ...]:
@@ -462,5 +463,5 @@ def mark_unknown_entries(data: Json) -> Json:
 
 @lru_cache(maxsize=1024)
 def _read_time(_: type, text: str) -> Time:
-    _parse(text)
+    parse_time(text)
     return Time(text)

@@ -130,6 +130,21 @@ async def test_console_withholds_a_dead_letter_with_cards(
     assert [example["body"] for example in group["examples"]] == [WITHHELD]
 
 
+@pytest.mark.parametrize(
+    ("data", "is_withheld"),
+    [
+        ({"player_id": "ricardo", "players": ["cardiff", "picard"]}, False),
+        ({"player_id": "ricardo", "holecards": HAND}, True),
+        ({"card_id": "As"}, True),
+    ],
+)
+async def test_only_ids_may_mention_cards(harness, console, data, is_withheld) -> None:
+    await Backend(harness, "engine").send("turn.started", data)
+    await harness.advance(1)
+    [group] = (await console.get("/api/dead-letters")).json["groups"]
+    assert (group["examples"][0]["body"] == WITHHELD) == is_withheld
+
+
 async def test_explain_names_the_user_of_an_earlier_session(
     harness: WorkerHarness, console: Client
 ) -> None:

@@ -157,6 +157,28 @@ async def test_late_disconnect_is_shown_and_counted(
     assert counts(harness.worker.metrics.late_disconnects) == {(late["gateway"], "grace"): 1}
 
 
+@pytest.mark.parametrize("query", ["Big Joe u 1", "u 1 Big Joe", "h1 Big Joe u 1 t1"])
+async def test_combines_ids_that_contain_spaces(harness, console, query) -> None:
+    await play_decided_turn(harness, console, "u 1", player_id="Big Joe")
+    await play_decided_turn(harness, console, "u 2", player_id="Big Joe")
+    assert await all_pages(console, query.replace(" ", "+"), 5) == [["u 1"]]
+
+
+@pytest.mark.parametrize(("until", "count"), [("2026-03-01", 1), ("2026-03-01+00:01", 0)])
+async def test_date_in_to_includes_that_day(harness, console, until, count) -> None:
+    await play_decided_turn(harness, console)
+    period = f"since=2026-03-01&until={until}"
+    assert (await console.get(f"/api/report?{period}")).json["turns"] == count
+    assert len((await console.get(f"/api/turns?{period}")).json["turns"]) == count
+
+
+async def test_refused_start_is_not_taken_for_an_action(harness, console) -> None:
+    await harness.start_turn("u1", policy="misspelt")
+    await harness.advance(1)
+    await console.update_archive()
+    assert (await console.get("/api/turn?table=t1&turn=u1")).json["reason"] == "refused"
+
+
 async def test_filters_and_pages(harness: WorkerHarness, console: Client) -> None:
     for turn_id in ("u1", "u 2", "u3"):  # They are decided after 1, 7 and 13 seconds.
         await play_decided_turn(harness, console, turn_id)
