@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from itertools import pairwise
+from itertools import pairwise, product
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -176,24 +176,24 @@ class Connection:
         """
         timeline = self._timeline
         ending = self._ending
-        has_acted = ending.how is How.PLAYER
+        has_acted = ending.how is How.PLAYER and not ending.awaited_decision
         if timeline.omitted_entries or (self.lost_at and not has_acted):
             return True
+        # The reset can also overtake the turn's start, so that the player seems absent at first.
+        may_be_restated = timeline.facts.lost_to_gateway and timeline.select(Outage)
         was_absent = self._changes[0].presence in (Presence.DISCONNECTED, LEFT)
-        if was_absent and not (has_acted and timeline.facts.lost_to_gateway):
+        if was_absent and not (has_acted and may_be_restated):
             return True
 
-        reports = (event for event in self._own_events if event.presence)
+        reports = [event for event in self._own_events if event.presence]
+        connects = [event for event in reports if event.type == Trigger.PLAYER_CONNECTED]
+        resets = [event for event in reports if event.type == Trigger.GATEWAY_RESET]
+        changes = [event for event in reports if event.type == Trigger.PLAYER_DISCONNECTED]
+        pairs = [pair for pair in product(connects, resets) if _restates(*pair)]
+        restating = [event for pair in pairs for event in pair]
+        changes += [event for event in connects + resets if event not in restating]
         # Go by the publisher's time, because a reset is dated at the gateway's last heartbeat.
-        in_turn = [item for item in reports if not ending.precedes(min(item.sent_at, item.at))]
-        resets = [event for event in in_turn if event.type == Trigger.GATEWAY_RESET]
-        for event in in_turn:
-            if event.type == Trigger.PLAYER_DISCONNECTED:
-                return True
-            is_connect = event.type == Trigger.PLAYER_CONNECTED
-            if is_connect and not any(_restates(event, reset) for reset in resets):
-                return True
-        return False
+        return any(not ending.precedes(min(event.sent_at, event.at)) for event in changes)
 
     def is_leave_at(self, time: str | None) -> bool:
         """Return whether the session that ended at a time did so because the player left."""

@@ -1,5 +1,6 @@
 """What support staff look up after an incident."""
 
+import pytest
 from playwright.async_api import expect
 
 from tests.system.browser.test_periods import fold
@@ -21,7 +22,8 @@ async def test_report_leads_to_the_turns_that_players_lost(tab, room) -> None:
     await expect(page.get_by_label("Show")).to_have_value("1")
 
 
-async def test_report_says_that_a_period_is_outside_the_archive(tab, room) -> None:
+@pytest.mark.usefixtures("room")
+async def test_report_says_that_a_period_is_outside_the_archive(tab) -> None:
     await tab.open("/report?since=2020-01-01&until=2020-01-01")
     await tab.expect_text("#figures", "This period is before the archive begins")
 
