@@ -67,6 +67,8 @@ def derive_turn_columns(story: Story) -> dict[str, Any]:
 
 def derive_message_columns(data: Json) -> dict[str, Any]:
     """Return the derived columns of a record that concerns a turn, but is not its timeline."""
+    if "entries" in data or "facts" in data:
+        raise ValueError("only a timeline has entries and facts")
     return {
         **_NO_TIMELINE,
         "started_at": parse_time(data["started_at"]) if "started_at" in data else None,

@@ -446,6 +446,8 @@ def format_loss(story: Story) -> str:
     action = story.ending.action or "no action reported"
     if story.decision and story.ending.how is How.APPLIED:
         action = story.decision.action
+    elif story.decision and story.ending.how is How.UNCONFIRMED:
+        action = f"{story.decision.action} (not confirmed)"
     fault = story.loss or ""
     ids = f"turn {story.turn_id}, hand {story.hand_id}, player {story.player_id}"
     return escape_unprintable(
