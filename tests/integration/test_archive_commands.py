@@ -18,7 +18,7 @@ import zstandard
 from actors.archive import chain, database, retention, verification
 from actors.archive.database import Archive, ArchiveError
 from actors.archive.export import Format, export
-from actors.archive.records import VerificationError, check_record, notice_id, to_record
+from actors.archive.records import VerificationError, notice_id, read_content, to_record
 from actors.archive.schema import Kind, players, records, state, unreadable
 from actors.archive.verification import Head, verify
 from actors.timeline import audit_messages
@@ -271,13 +271,15 @@ def test_each_body_is_checked_once_and_no_head_passes_an_invalid_one(
 ) -> None:
     saved = head_of(archive)
     append(archive, turn(70), turn(71))
-    spy = Mock(wraps=check_record)
-    monkeypatch.setattr(verification, "check_record", spy)
+    spy = Mock(wraps=read_content)
+    monkeypatch.setattr(verification, "read_content", spy)
     with archive.read() as db:
         saved = verify(db, saved, full=True)
     assert [row["seq"] for (row,), _ in spy.call_args_list] == [7, 8]
 
-    append(archive, turn(72, sessions=[1]))  # Its columns are right, but it cannot be shown.
+    spoiled = turn(72)  # Its columns are right, but it cannot be shown.
+    spoiled["body"]["data"]["sessions"] = [1]
+    append(archive, spoiled)
     for options in ((), ("--full",)):
         result = invoke("archive", "verify", "--head", str(saved), *options)
         assert (result.exit_code, result.stdout) == (1, "")

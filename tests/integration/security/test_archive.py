@@ -121,7 +121,7 @@ def other_policy(text: str) -> chain.Record:
     return {**columns, "kind": "policy", "time": START, "body": {**POLICY, "data": data}}
 
 
-UNEXPLAINABLE = {**ACTED, "id": "x", "data": {**ACTED["data"], "hand_id": "h2", "sessions": [1]}}
+UNEXPLAINABLE = {**ACTED, "id": FORGED["id"], "data": {**ACTED["data"], "sessions": [1]}}
 BAD_ROWS: dict[str, chain.Record] = {
     "another key": {**FORGED, "turn_key": "other", "time": START + 60 * SECOND},
     "another start": {**FORGED, "started_at": START - 1},
@@ -135,7 +135,7 @@ BAD_ROWS: dict[str, chain.Record] = {
     "a timeline as a late reconnect": {**FORGED, "kind": "late_reconnect"},
     "a timeline as a comparison": {**FORGED, "kind": "comparison", "comparison": "cut_off"},
     "a misspelled erasure": {**FORGED, "kind": "Erasure", "body": {"data": {"login": ROLES[0]}}},
-    "a timeline that cannot be shown": to_record(UNEXPLAINABLE) or {},
+    "a timeline that cannot be shown": {**FORGED, "body": UNEXPLAINABLE},
     "a prune's cutoff": {**FORGED, "pruned_before": START},
     "another policy's text": other_policy(POLICY["data"]["text"]),
     "a policy that is not YAML": other_policy("{"),
@@ -160,9 +160,8 @@ def test_a_bad_row_fails_verification_and_changes_no_answer(site: Site, name: st
     assert site.failure() == "record_invalid"
     assert read() == answers
     result = site.run("archive", "export")
-    if BAD_ROWS[name]["body"] is not UNEXPLAINABLE:  # Exporting it is the only way to read it.
-        assert (result.exit_code, result.stdout) == (1, exported)
-        assert "record_invalid" in result.stderr
+    assert (result.exit_code, result.stdout) == (1, exported)
+    assert "record_invalid" in result.stderr
 
 
 @pytest.mark.extended
