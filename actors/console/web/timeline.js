@@ -170,9 +170,11 @@ function drawStates({ states, stops, holds, outages }, toX) {
     states.map(({ state, start, end }) =>
       drawBand(formatState(state), `state-${state}`, toX(start), toX(end), top),
     ),
-    stops.map(({ start, stop_ms: length }) =>
-      drawBand("clock stopped", "outage", toX(start), toX(start + length), top, true),
-    ),
+    stops.map(({ start, stop_ms: length }) => {
+      const holdStarts = holds.map((hold) => hold.start).filter((time) => time > start);
+      const end = Math.min(start + length, ...holdStarts);
+      return drawBand("clock stopped", "outage", toX(start), toX(end), top, true);
+    }),
     holds.map(({ start, end }) =>
       drawBand("held: no gateway", "outage", toX(start), toX(Math.min(end, turnEnd)), top, true),
     ),
