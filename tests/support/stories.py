@@ -1,6 +1,6 @@
 """The readers of a story, applied to the `data` of a record."""
 
-from actors.archive.columns import derive_turn_columns
+from actors.archive.columns import derive_message_columns, derive_turn_columns
 from actors.explain import answer, reply
 from actors.explain.story import read_story
 
@@ -22,4 +22,7 @@ def find_periods(data):
 
 
 def derive_columns(record):
-    return derive_turn_columns(read_story(record["data"]))
+    data = record["data"]
+    if "entries" in data:
+        return derive_turn_columns(read_story(data))
+    return derive_message_columns(data)
