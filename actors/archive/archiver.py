@@ -31,6 +31,7 @@ import structlog
 from prometheus_client import CollectorRegistry, Counter, Gauge
 from structlog.typing import FilteringBoundLogger
 
+from actors.archive import stories
 from actors.archive.chain import Record, append
 from actors.archive.database import Archive, ArchiveError, start_thread
 from actors.archive.records import MALFORMED, notice_id, to_record
@@ -350,6 +351,7 @@ class Archiver:
             if _read_position(db) != position:
                 raise _OvertakenError
             count = append(db, decoder.decode(batch, gaps))
+            stories.fill(db)
             notices = _store_notices(db, decoder.notices)
 
             position = position._replace(

@@ -16,8 +16,8 @@ import json
 import re
 import secrets
 import zlib
-from collections.abc import Iterable, Iterator, Mapping
-from contextlib import suppress
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from itertools import islice
 from typing import Any
 
@@ -59,6 +59,17 @@ def scan(connection: sa.Connection, *conditions: sa.ColumnElement[bool]) -> sa.M
     """Stream the matching records in chain order. Use the result as a context manager."""
     query = records.select().where(*conditions).order_by(records.c.seq)
     return connection.execute(query.execution_options(yield_per=BATCH_SIZE)).mappings()
+
+
+@contextmanager
+def scan_batches(
+    connection: sa.Connection, *conditions: sa.ColumnElement[bool]
+) -> Iterator[Iterator[list[dict[str, Any]]]]:
+    """Like `scan`, but in batches of dictionaries, whose columns are much faster to read."""
+    query = records.select().where(*conditions).order_by(records.c.seq)
+    with connection.execute(query.execution_options(yield_per=BATCH_SIZE)) as rows:
+        batches = rows.partitions()
+        yield ([dict(zip(_EMPTY_ROW, row, strict=True)) for row in batch] for batch in batches)
 
 
 def look_up(
@@ -135,12 +146,11 @@ def decompress(body: bytes) -> bytes:
     return text
 
 
-def load_bodies(connection: sa.Connection, bodies: Iterable[bytes]) -> list[Any]:
-    """Decode values of the `body` column that have passed `records.check_record`.
+def load_bodies(connection: sa.Connection, texts: Sequence[bytes]) -> list[Any]:
+    """Decode the decompressed bodies of records that have passed `records.check_record`.
 
     Each player reference is replaced by the player's id, or by `ERASED` if the id has been erased.
     """
-    texts = [decompress(body) for body in bodies]
     refs: set[str] = set()
     for text in texts:
         refs.update(find_players(text))

@@ -18,6 +18,7 @@ from typing import Self, TypeVar
 
 import sqlalchemy as sa
 
+from actors.archive import stories
 from actors.archive.schema import REVISION, metadata
 
 T = TypeVar("T")
@@ -26,7 +27,7 @@ TIMEOUT_SECONDS = 10
 """How long to wait for a connection or for the write lock."""
 WRITER_ROLE = "archive_writer"
 """The archiver's PostgreSQL role, which deploy/postgresql/archive.sql creates."""
-_WRITER_RIGHTS = ("INSERT ON records, players, unreadable", "UPDATE ON state")
+_WRITER_RIGHTS = ("INSERT ON records, stories, players, unreadable", "UPDATE ON state")
 _ADVISORY_LOCK = int.from_bytes(b"seatward")
 _INSUFFICIENT_PRIVILEGE = "42501"
 # The size to which SQLite shrinks its write-ahead log. It is twice the size at which SQLite starts
@@ -167,6 +168,7 @@ class Archive:
             settings = config.Config(attributes={"connection": connection})
             settings.set_main_option("script_location", "actors.archive:migrations")
             command.upgrade(settings, "head")
+            stories.fill(connection)
             # Grant the archiver its write access table by table. The roles get SELECT through
             # PostgreSQL's default privileges, but those cannot differ from table to table.
             if not self.path and connection.scalar(sa.select(sa.func.to_regrole(WRITER_ROLE))):
@@ -189,8 +191,9 @@ class Archive:
                 return ""
             # The revision cannot show whose table this is: another application may use "0001" too.
             # It may also have a table such as `players`, and a damaged archive may lack one.
+            # An archive of revision 0001 also lacks `stories`.
             missing = [name for name in metadata.tables if not tables.has_table(name)]
-            if len(missing) > 1:
+            if len(set(missing) - {"stories"}) > 1:
                 raise ArchiveError(
                     "archive_version",
                     f"{self.name} has another application's Alembic table (alembic_version); give"

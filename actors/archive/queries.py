@@ -17,13 +17,12 @@ import sqlalchemy as sa
 
 from actors.archive.database import skipped_records
 from actors.archive.records import MALFORMED, Row, invalid_record, load_records, skip
-from actors.archive.schema import Kind, players, records, state
+from actors.archive.schema import Kind, players, records, state, stories
 from actors.archive.turns import check_explainable, load_turns
-from actors.contract.audit import Entry, GapData, PolicyRecord, TimelineRecord
-from actors.explain.connection import with_last_contact
-from actors.explain.ending import ACKNOWLEDGED, NOTABLE_DELAY, find_ending
-from actors.explain.entries import find_decision
-from actors.explain.facts import HIDDEN_CARD, HIDDEN_OTHER_CARD, Decision, Event
+from actors.contract.audit import GapData, PolicyRecord, TimelineRecord
+from actors.explain.ending import ACKNOWLEDGED, NOTABLE_DELAY
+from actors.explain.record import HIDDEN_CARD, HIDDEN_OTHER_CARD, Json
+from actors.explain.story import PublishedDecision, read_story
 from statecharts.base.formatting import escape_unprintable
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
@@ -98,6 +97,22 @@ IS_LIVE = ~sa.exists().where(
 
 Those records have no shadow flag of their own, so this condition looks for the turn's timeline.
 """
+_replay = stories.alias("replay")
+IS_PLAYED_AGAIN = sa.exists().where(
+    _replay.c.replay_of == records.c.turn_key, _replay.c.replay_of_start == records.c.started_at
+)
+_late = stories.alias("late")
+_MAY_BE_LOSS = sa.or_(
+    sa.exists().where(stories.c.seq == records.c.seq, stories.c.loss.is_not(None)),
+    # A late report is a record of its own, so the timeline's row does not show it.
+    records.c.decided_at.is_not(None)
+    & sa.exists().where(
+        _SAME_TURN,
+        _late.c.seq == _other.c.seq,
+        (_other.c.kind == Kind.LATE_DISCONNECT) | (_late.c.reconnected_at <= records.c.decided_at),
+    ),
+)
+"""Narrows the search for losses. Only a turn's whole story shows whether it is one."""
 
 
 @dataclass(frozen=True)
@@ -207,6 +222,16 @@ class Coverage(NamedTuple):
             sentences.append(f"Unreadable records set aside: {self.unreadable}.")
         return escape_unprintable(" ".join(sentences))
 
+    def describe_outside(self, since: int | None, until: int | None) -> str | None:
+        """State that a time range lies wholly outside the period covered, if it does."""
+        if self.since is None or self.until is None:
+            return "The archive is empty."
+        if until is not None and until <= self.since:
+            return f"This period is before the archive begins, at {to_rfc3339(self.since)}."
+        if since is not None and since > self.until:
+            return f"This period is after the archive ends, at {to_rfc3339(self.until)}."
+        return None
+
     def describe(self) -> str:
         """State why a turn may not have been found."""
         return (
@@ -249,17 +274,60 @@ def find_turns(
         limit: The page size.
         before: The `next` cursor of the previous page.
     """
-    query = _select(Kind.TURN).where(_represents_turn())
-    if before is not None:
-        query = query.where(sa.tuple_(records.c.time, records.c.seq) < tuple(before))
-    found = {}
-    for alternative in _assign_ids(turns):
-        for row in _fetch(db, query.where(*alternative.turn_conditions()).limit(limit + 1)):
-            found[Cursor(row["time"], row["seq"])] = row
-    page = sorted(found, reverse=True)[:limit]
-    next_cursor = page[-1] if len(found) > limit else None
+    rows = _list_turns(db, turns, limit + 1, before)
+    page = list(rows)[:limit]
+    next_cursor = page[-1] if len(rows) > limit else None
+    return Page(_load_combined(db, [rows[cursor] for cursor in page]), next_cursor)
 
-    return Page(_load_combined(db, [found[cursor] for cursor in page]), next_cursor)
+
+@_repeat_after_skips
+def find_losses(
+    db: sa.Connection, turns: TurnFilter, limit: int, before: Cursor | None = None
+) -> Page:
+    """Like `find_turns`, for the turns that a player lost while the operator was at fault."""
+    found: list[TimelineRecord] = []
+    while True:
+        wanted = limit - len(found)
+        rows = _list_turns(db, turns, wanted + 1, before, _MAY_BE_LOSS, ~IS_PLAYED_AGAIN)
+        page = list(rows)[:wanted]
+        candidates = _load_combined(db, [rows[cursor] for cursor in page])
+        found += [turn for turn in candidates if read_story(turn["data"]).loss]
+        before = page[-1] if len(rows) > wanted else None
+        if before is None or len(found) == limit:
+            return Page(found, before)
+
+
+def _list_turns(
+    db: sa.Connection, turns: TurnFilter, limit: int, before: Cursor | None, *where: Condition
+) -> dict[Cursor, Row]:
+    """Return a timeline of each of the latest turns by their `turn_time`, newest first."""
+    time = turn_time()
+    query = _select(Kind.TURN).add_columns(time.label("turn_time"))
+    query = query.where(*where, _represents_turn()).limit(limit)
+    if before is not None:
+        is_earlier = sa.tuple_(time, records.c.seq) < tuple(before)
+        query = query.where(records.c.time < before.time + NOTABLE_DELAY, is_earlier)
+
+    found: dict[Cursor, Row] = {}
+    for alternative in _assign_ids(turns):
+        matching = query.where(*alternative.turn_conditions())
+        rows = _fetch(db, matching)
+        # Only the records' own time has an index, and a turn's time can be a little earlier. So a
+        # turn just beyond the limit may belong before one that was fetched.
+        if len(rows) == limit:
+            oldest = min(row["turn_time"] for row in rows)
+            is_near = records.c.time.between(oldest, rows[-1]["time"])
+            rows += _fetch(db, matching.where(is_near).limit(None))
+        found |= {Cursor(row["turn_time"], row["seq"]): row for row in rows}
+    return {cursor: found[cursor] for cursor in sorted(found, reverse=True)[:limit]}
+
+
+def find_known_ids(db: sa.Connection, texts: Iterable[str]) -> set[str]:
+    """Return those of the texts that are the id of an archived turn, hand, table or player."""
+    text = sa.bindparam("text", type_=records.c.turn_id.type)
+    columns = records.c.turn_id, records.c.hand_id, records.c.table_id, players.c.player_id
+    query = sa.select(sa.or_(*(sa.exists().where(column == text) for column in columns)))
+    return {each for each in texts if db.scalar(query, {"text": each})}
 
 
 @_repeat_after_skips
@@ -311,7 +379,7 @@ def _completes(later: sa.FromClause, earlier: sa.FromClause) -> Condition:
 @_repeat_after_skips
 def find_decisions(
     db: sa.Connection, turns: TurnFilter, limit: int, *, unapplied: bool = False
-) -> list[Decision]:
+) -> list[PublishedDecision]:
     """Return published decisions and their outcomes, newest first.
 
     Args:
@@ -331,16 +399,12 @@ def find_decisions(
 
     decisions = []
     for row, event in stored:
-        entries: list[Entry] = []
+        story = None
         if turn := _find_decided_turn(loaded[row["turn_key"]].values(), event["data"]):
             hide_cards(db, turn["data"])
-            entries = turn["data"]["entries"]
+            story = read_story(turn["data"])
         hide_cards(db, event["data"])
-        late = next((entry for entry in entries if entry["kind"] == "late_disconnect"), None)
-        if turn and late:
-            late = with_last_contact(turn["data"], late)
-        is_played_again = turn is not None and "replay" in turn["data"]
-        decisions.append(Decision(event, find_ending(entries), late, is_played_again))
+        decisions.append(PublishedDecision(event, story))
     return decisions
 
 
@@ -359,25 +423,25 @@ def find_decided_turns(db: sa.Connection, limit: int) -> list[TimelineRecord]:
         if turn and turn not in turns:
             hide_cards(db, turn["data"])
             turns.append(turn)
-    return turns
+    return sorted(turns, key=lambda turn: read_story(turn["data"]).time, reverse=True)
 
 
 def _find_decided_turn(
-    timelines: Iterable[TimelineRecord], decision: Event
+    timelines: Iterable[TimelineRecord], decision: Json
 ) -> TimelineRecord | None:
     """Return the turn whose timeline has a published decision."""
     for timeline in timelines:
-        entry = find_decision(timeline["data"]["entries"])
+        entry = read_story(timeline["data"]).decision
         if entry is None:
             continue
         # Compare the action as well as the deadline. Otherwise someone could append a forged
         # decision to check, and it would be listed as applied because the real fold was applied.
-        if entry["deadline"] == decision["deadline"] and entry["action"] == decision["action"]:
+        if entry.deadline == decision["deadline"] and entry.action == decision["action"]:
             return timeline
     return None
 
 
-def find_moved_deadlines(db: sa.Connection, turns: TurnFilter, limit: int) -> list[Event]:
+def find_moved_deadlines(db: sa.Connection, turns: TurnFilter, limit: int) -> list[Json]:
     """Return up to `limit` deadlines that outages moved, newest first, except in shadow turns."""
     return _load(db, Kind.MOVED_DEADLINE, IS_LIVE, *turns.conditions(), limit=limit)
 
@@ -398,7 +462,7 @@ def describe_refusals(db: sa.Connection, turns: TurnFilter) -> list[str]:
     return [_describe_refusal(found[cursor]) for cursor in latest]
 
 
-def _describe_refusal(event: Event) -> str:
+def _describe_refusal(event: Json) -> str:
     data = event["data"]
     return escape_unprintable(
         f"An event for turn {data['turn_id']} was refused at {event['time']} ({data['code']}):"
@@ -467,7 +531,7 @@ def _assign_ids(turns: TurnFilter) -> Iterator[TurnFilter]:
         yield replace(turns, **ids)
 
 
-def _locate_cards(data: Event) -> Iterator[tuple[Any, str]]:
+def _locate_cards(data: Json) -> Iterator[tuple[Any, str]]:
     """Yield each object and key that holds a card, even in an entry of an unknown kind."""
     if "card" in data:
         yield data, "card"
@@ -484,7 +548,7 @@ def _locate_cards(data: Event) -> Iterator[tuple[Any, str]]:
             yield payload, "chosen"
 
 
-def hide_cards(db: sa.Connection, data: Event) -> None:
+def hide_cards(db: sa.Connection, data: Json) -> None:
     """Replace the cards in a timeline or a decision, unless its hand is known to have ended."""
     places = list(_locate_cards(data))
     if not places:
@@ -497,7 +561,7 @@ def hide_cards(db: sa.Connection, data: Event) -> None:
         # If the engine discarded a different card, its `turn.acted` (the payload with `by`) gets a
         # different placeholder. Otherwise the two cards would look equal, and the explanation would
         # give the decision's reason for a card that the decision did not name.
-        has_other_card = find_ending(data.get("entries", ())).has_other_card
+        has_other_card = "entries" in data and read_story(data).ending.has_other_card
         for item, key in places:
             is_other = has_other_card and "by" in item
             item[key] = HIDDEN_OTHER_CARD if is_other else HIDDEN_CARD

@@ -5,11 +5,15 @@ A change here needs a revision in `migrations/versions`, and a new `REVISION`.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from enum import StrEnum
+from typing import Any
 
 import sqlalchemy as sa
 
-REVISION = "0001"
+from statecharts.base.digests import digest128
+
+REVISION = "0002"
 
 
 class Kind(StrEnum):
@@ -45,6 +49,12 @@ class EscapedText(sa.TypeDecorator[str]):
         if value is None:
             return None
         return str(value).replace("\1\2", "\0").replace("\1\3", "\1")
+
+
+def turn_key(data: Mapping[str, Any]) -> str:
+    """Return the `turn_key` column for a record's data."""
+    ids = [data.get(name) for name in ("table_id", "seat", "hand_id", "turn_id")]
+    return digest128(*ids)
 
 
 _TIMES = 0, 221_845_392_000_000_000  # the years 1970 to 8999
@@ -115,6 +125,24 @@ records = sa.Table(
 
 Rows never change. Only a prune deletes rows, and only from the start of the chain.
 """
+
+_IS_REPLAY = sa.column("replay_of").is_not(None)
+stories = sa.Table(
+    "stories",
+    metadata,
+    sa.Column("seq", _ROW_ID, primary_key=True, autoincrement=False),
+    sa.Column("outcome", sa.Text),  # a `How`
+    sa.Column("stands", sa.Integer),  # 1 if the engine applied the decision
+    sa.Column("disconnected", sa.Integer),  # 1 if the player is known to have been disconnected
+    sa.Column("loss", EscapedText),  # the operator's fault, if the player then lost the turn
+    sa.Column("replay_of", sa.Text),  # the `turn_key` of the turn that this one replaced
+    sa.Column("replay_of_start", sa.BigInteger),
+    sa.Column("reconnected_at", sa.BigInteger),  # in a late reconnect
+    sa.Index(
+        "stories_by_replay_of", "replay_of", sqlite_where=_IS_REPLAY, postgresql_where=_IS_REPLAY
+    ),
+)
+"""What the record with the same `seq` shows by itself. See the module `stories`."""
 
 players = sa.Table(
     "players",

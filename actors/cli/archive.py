@@ -123,6 +123,8 @@ def report(
 
 
 def _print_report(result: Report) -> None:
+    if result.notice:
+        typer.echo(f"{result.notice}\n")
     if result.shadow:
         _print_shadow(result.shadow)
     if result.turns or not result.shadow:
@@ -173,6 +175,7 @@ def _print_live(result: Report) -> None:
         f"With a disconnect:   {result.disconnects}\n"
         f"Returned in time:    {result.returned}{share}\n"
         f"Engine fallbacks:    {result.fallbacks}\n"
+        f"Not confirmed:       {result.unconfirmed}\n"
     )
     users = [{**row, "extra_ms": format_wait(row["extra_ms"])} for row in result.extra_time]
     _print_table("Automatic actions by rule", ("RULE", "ACTION", "COUNT"), result.actions)

@@ -20,7 +20,8 @@ from actors.contract.audit import TimelineRecord
 from actors.explain import formatting
 from actors.explain.answer import explain_outcome
 from actors.explain.reply import write_reply
-from statecharts.base.formatting import escape_unprintable
+from actors.explain.story import read_story
+from statecharts.base.formatting import escape_unprintable, pluralize
 
 T = TypeVar("T")
 
@@ -50,6 +51,10 @@ def explain(
         flag("--unapplied", help="List only decisions that no engine has responded to."),
     ] = False,
     moved: Annotated[bool, flag("--moved", help="List the deadlines that outages moved.")] = False,
+    at_fault: Annotated[
+        bool,
+        flag("--at-fault", help="List the turns that players lost while you were at fault."),
+    ] = False,
     verbose: Annotated[
         bool,
         flag("--verbose", "-v", help="Show a turn's ignored events, sessions and raw fields."),
@@ -72,14 +77,16 @@ def explain(
             "select turns with --turn ID, --hand ID, --table ID or --player ID, or list decisions"
             " with --since TIME or --until TIME"
         )
-    if [unapplied, moved, policy_text].count(True) > 1:
-        exit_with_error("give only one of --unapplied, --moved and --policy-text")
+    if [unapplied, moved, at_fault, policy_text].count(True) > 1:
+        exit_with_error("give only one of --unapplied, --moved, --at-fault and --policy-text")
     given = {"turn": turns.turn, "table": turns.table, "hand": turns.hand, "player": turns.player}
     ids = ", ".join(f"{name} {value}" for name, value in given.items() if value is not None)
     with read_archive(archive, amqp_url) as db:
         try:
             if moved:
                 _list_moved(db, turns, limit or LIST_LIMIT, as_json=as_json)
+            elif at_fault:
+                _list_losses(db, turns, limit or LIST_LIMIT, as_json=as_json)
             elif unapplied or not (ids or policy_text):
                 _list_decisions(
                     db, turns, limit or LIST_LIMIT, unapplied=unapplied, as_json=as_json
@@ -140,6 +147,25 @@ def _list_moved(db: sa.Connection, turns: TurnFilter, limit: int, *, as_json: bo
     typer.echo(queries.coverage(db).describe_period(), err=True)
 
 
+def _list_losses(db: sa.Connection, turns: TurnFilter, limit: int, *, as_json: bool) -> None:
+    found = queries.find_losses(db, turns, limit + 1).turns
+    found = _latest(db, found, limit, "no turn was lost while the operator was at fault")
+    stories = [read_story(record["data"]) for record in found]
+    for record, story in zip(found, stories, strict=True):
+        if as_json:
+            typer.echo(json.dumps({"fault": story.loss, **_describe(record)}))
+        else:
+            typer.echo(formatting.format_loss(story))
+    players = pluralize(len({story.player_id for story in stories}), "player")
+    typer.echo(f"{pluralize(len(stories), 'turn')} of {players}", err=True)
+    typer.echo(queries.coverage(db).describe_period(), err=True)
+
+
+def _describe(record: TimelineRecord) -> dict[str, object]:
+    story = read_story(record["data"])
+    return {"answer": explain_outcome(story), "reply": write_reply(story), "timeline": record}
+
+
 def _latest(db: sa.Connection, newest_first: list[T], limit: int, missing: str) -> list[T]:
     """Return up to `limit` results, oldest first, or exit with `missing` if there are none."""
     if not newest_first:
@@ -167,9 +193,7 @@ def _print_policies(db: sa.Connection, found: list[TimelineRecord], *, as_json: 
 def _print_explanations(found: Sequence[TimelineRecord], *, verbose: bool, as_json: bool) -> None:
     if as_json:
         for record in found:
-            answer = explain_outcome(record["data"])
-            reply = write_reply(record["data"])
-            typer.echo(json.dumps({"answer": answer, "reply": reply, "timeline": record}))
+            typer.echo(json.dumps(_describe(record)))
     else:
         print_turns(found, Console(highlight=False), verbose=verbose)
 

@@ -10,7 +10,7 @@ import re
 from collections import OrderedDict, deque
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import suppress
-from dataclasses import asdict, replace
+from dataclasses import asdict
 from importlib.metadata import version
 
 from starlette.requests import Request
@@ -30,6 +30,7 @@ from actors.console.security import COOKIE, client_address, read_body
 from actors.console.views import Json
 from actors.times import read_time
 from statecharts.base.states import State
+from statecharts.base.time import SECOND
 from statecharts.policies.policy import Policy
 
 MAX_ID_LENGTH = 256
@@ -47,6 +48,9 @@ CACHE_SECONDS = 0.9
 LOG_SECONDS = 60.0
 """A lookup that a page keeps repeating is logged again only after this long."""
 EVENT_STREAM = "text/event-stream"
+_ID_NAMES = ("turn", "table", "hand", "player")
+_DATE = re.compile(r"\d{4}-?\d\d-?\d\d\s*(Z|UTC)?", re.IGNORECASE)
+_DAY = 86_400 * SECOND
 Endpoint = Callable[[Request], Awaitable[Response]]
 
 
@@ -161,13 +165,10 @@ class Api:
         match = _parse_filter(request)
         before = _parse_cursor(request)
         limit = _parse_limit(request, default=50, maximum=200)
-        page = await turns.find_turns(self._monitor, match, limit, before)
-        # The search text was split into ids at its spaces. If that found nothing, try the whole
-        # text as a single id.
-        if not page["turns"] and len(match.any_ids) > 1:
-            match = replace(match, any_ids=(request.query_params["q"].strip(),))
-            page = await turns.find_turns(self._monitor, match, limit, before)
-        return JSONResponse(page)
+        text = _parse_id(request, "q") or ""
+        at_fault = bool(request.query_params.get("at_fault"))
+        listing = turns.Listing(limit, before, at_fault)
+        return JSONResponse(await turns.search_turns(self._monitor, match, text, listing))
 
     async def _turn(self, request: Request) -> Response:
         match = _parse_filter(request)
@@ -250,13 +251,14 @@ class Api:
 
 
 def _parse_filter(request: Request) -> TurnFilter:
-    ids = {name: _parse_id(request, name) for name in ("turn", "hand", "table", "player")}
+    turn, table, hand, player = (_parse_id(request, name) for name in _ID_NAMES)
     since = _parse_time(request, "since")
     until = _parse_time(request, "until")
+    if until is not None and _DATE.fullmatch(request.query_params["until"].strip()):
+        until += _DAY  # A date in the field To includes that day.
     if since is not None and until is not None and until <= since:
         raise _invalid("until", "To must be later than From.")
-    words = (_parse_id(request, "q") or "").split()
-    return TurnFilter(**ids, since=since, until=until, any_ids=tuple(words))
+    return TurnFilter(turn, table, hand, player, since, until)
 
 
 def _parse_id(request: Request, name: str) -> str | None:

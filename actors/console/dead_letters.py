@@ -43,6 +43,9 @@ keep the console reading, and lock `seatwarden dead-letters` out.
 """
 WITHHELD = "This message may contain cards. Use `seatwarden dead-letters show` to read it."
 _MAY_HAVE_CARDS = re.compile("card|chosen|base64", re.IGNORECASE)
+_ID = r'"[^"\\:\[{]*"'
+_IDS = re.compile(rf'"(\w*id|source|subject|players)"\s*:\s*({_ID}|\[\s*{_ID}(\s*,\s*{_ID})*\s*\])')
+"""The values of the fields that hold ids, such as the player "ricardo"."""
 _ABBREVIATED = re.compile(r"; and \d+ more")
 
 
@@ -200,6 +203,7 @@ def _describe_body(text: str) -> str:
     The whole body is withheld because it may be malformed, so the cards cannot be reliably removed
     from it.
     """
-    if _MAY_HAVE_CARDS.search(text.replace("\0", "")):
+    without_ids = _IDS.sub(r"\1", text.replace("\0", ""))
+    if _MAY_HAVE_CARDS.search(without_ids):
         return WITHHELD
     return text

@@ -29,6 +29,8 @@ Json = dict[str, Any]
 MAX_SEATS = 200
 RECENT_MINUTES = 10
 MAX_OUTAGE_TABLES = 10
+CONFIRMATION_WAIT = 3 * SECOND
+"""How long after a decision the engine's confirmation may still be on its way."""
 IN_TURN_TIME = (State.ACTING, State.DISCARDING)
 PAST_TURN_TIME = (State.TIME_BANK, State.BUFFER, *GRACE_STATES)
 
@@ -56,6 +58,7 @@ def overview(monitor: Monitor) -> Json:
         "dead_letters": monitor.dead_letters,
         "seats": [describe_seat(shard, seat) for shard, seat in listed],
         "omitted_seats": len(waiting) - len(listed),
+        "unconfirmed": _describe_unconfirmed(monitor, now),
         "decisions": _describe_decisions(stats, now),
         "recent": {
             "minutes": RECENT_MINUTES,
@@ -75,6 +78,28 @@ def _is_waiting(seat: Seat) -> bool:
     if seat.turn is None or seat.turn.is_shadow:
         return False
     return seat.state in PAST_TURN_TIME or seat.presence() is not Presence.CONNECTED
+
+
+def _describe_unconfirmed(monitor: Monitor, now: int) -> Json:
+    """Return the decisions that an engine should have confirmed by now, newest first."""
+    turns = []
+    for _, seat in monitor.seats(State.AUTO_ACTION):
+        turn = seat.turn
+        if turn is None or turn.decision is None or turn.is_shadow:
+            continue
+        if now - turn.decision.at > CONFIRMATION_WAIT:
+            turns.append(
+                {
+                    "table_id": seat.table_id,
+                    "turn_id": turn.turn_id,
+                    "player_id": turn.player_id,
+                    "action": turn.decision.action.value,
+                    "rule": turn.decision.rule.value,
+                    "time": to_rfc3339(turn.decision.at),
+                }
+            )
+    turns.sort(key=lambda turn: turn["time"], reverse=True)
+    return {"total": len(turns), "turns": turns[:MAX_SEATS]}
 
 
 def _count_seats(shards: Sequence[ShardState], state: State) -> int:

@@ -20,9 +20,50 @@ from pydantic import Field, WithJsonSchema, with_config
 from typing_extensions import TypedDict  # pydantic cannot read Python 3.11's
 
 from statecharts.base.states import Impairment, State
+from statecharts.base.time import MILLISECOND
 from statecharts.messages.outputs import Count, SeatNumber, Timestamp
 from statecharts.model.presence import Presence
 from statecharts.policies.rules import Action, Basis, Rule
+
+MAX_ENTRIES = 64
+PROTECTED_ENTRIES = MAX_ENTRIES // 2
+"""The number of leading entries that are never dropped."""
+# Two more reasons for an `uncovered` entry: the turn's start was refused, or the service lost the
+# turn. The engine gets no `turn.uncovered` in these cases.
+REFUSED = "refused"
+LOST = "lost"
+NOT_COVERED = ("format", "kind", "variant")
+"""The reasons for leaving a turn to the engine that mean only that its policy does not cover it."""
+# The following values of an event's `transition_id` take the place of a rule's id. The first
+# two mark events in a turn that was left to the engine, which must apply those events itself.
+LEFT_TO_ENGINE = "left-to-engine"
+ALREADY_PAUSED = "already-paused"
+CHOICE_NOT_COUNTED = "choice-not-counted"
+"""Replaces the admission's id of a card choice that the decision left out."""
+ALREADY_LEFT = "already-left"
+"""The id of a leave that arrived before the turn's start."""
+ALREADY_CHOSEN = "already-chosen"
+"""The id of a card choice that arrived before the discard's start."""
+
+CLOCK_TOLERANCE = 100 * MILLISECOND
+"""How long after a turn's start a player's connect may be dated, and still count as before it.
+
+This allows for a gateway's clock that is ahead of the engine's.
+"""
+
+
+class ComparisonResult(StrEnum):
+    """How an engine's timeout compares with the policy."""
+
+    SAME_ACTION = "same_action"
+    OTHER_ACTION = "other_action"
+    CUT_OFF = "cut_off"
+    """The policy would have given the player more time."""
+
+
+def session_digest(id_: int) -> str:
+    """Format a session digest as hex, because 64 bits do not fit in a JSON number."""
+    return f"{id_:016x}"
 
 
 def _values_of(enum: type[StrEnum]) -> WithJsonSchema:
@@ -554,8 +595,22 @@ class TurnLink(_Object):
     """When that turn started."""
 
 
+class EarlierTurn(TurnLink):
+    """The seat's previous turn. If only its id and start are given, it ended in a fold.
+
+    If that turn was a replay without an action, the other fields are those of the turn before it.
+    """
+
+    by: NotRequired[str | None]
+    """Who chose the action, as in `turn.acted`. Null if no action was reported."""
+    action: NotRequired[str | None]
+    """The name of the action that was reported, or else decided, if it is known."""
+    ended_at: NotRequired[Timestamp | None]
+    """When the action was taken. Null if none was reported."""
+
+
 class Replay(TurnLink):
-    """The turn in which a folded player played again, and how it ended.
+    """The turn that was played in place of this one, and how it ended.
 
     If that happened more than once, this is the last such turn.
     """
@@ -587,10 +642,15 @@ class TurnData(TurnIdentity):
     """Present if the player got a grace period."""
     replaced_policy: NotRequired[ReplacedPolicy]
     """Present if `policy` is the one that the turn's start named in `if_uncovered`."""
-    replay_of: NotRequired[TurnLink]
-    """An earlier turn whose fold did not stand, because this turn was played in its place."""
+    replay_of: NotRequired[EarlierTurn]
+    """An earlier turn that did not stand, because this turn was played in its place."""
+    follows: NotRequired[EarlierTurn]
+    """An earlier turn with the same amounts, which another engine had started.
+
+    The records do not show whether this turn was played in its place, or in the next betting round.
+    """
     replay: NotRequired[Replay]
-    """Present if this turn's fold did not stand. Only `explain` and the console add this."""
+    """Present if this turn did not stand. Only `explain` and the console add this."""
     same_ids: NotRequired[list[Timestamp]]
     """The starts of other turns with the same ids. Only `explain` and the console add this."""
     comparison: NotRequired[ComparisonSummary]

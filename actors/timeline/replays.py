@@ -1,24 +1,33 @@
-"""Recognize a turn that is played again after its fold.
+"""Recognize a turn that is played again.
 
-An engine can crash after it has received a fold, but before it has saved that fold. Its successor
-then starts the turn again, with a new turn id and the same hand id. That new turn is a *replay*. If
-the player plays it in time, it would normally not be recorded, and the archive would show only a
-fold that did not stand.
+An engine can crash after it has reported a turn's action, but before it has saved that action. Its
+successor then starts the turn again, with a new turn id and the same hand id. That new turn is a
+*replay*. Without a link between the two, the archive would show a fold that did not stand, or blame
+a player whose call was lost for timing out.
 
-So a seat remembers its latest recorded fold. A replay's timeline names that fold, and is always
-recorded. `actors.archive.turns` follows that link when it loads the fold.
+So a seat remembers its last turn. A replay's timeline names that turn, and both are recorded.
+`actors.archive.turns` follows the link when it loads the earlier turn.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from decimal import Decimal
+from functools import lru_cache
 from typing import Any
 
 from msgspec.structs import replace
 
 from actors.contract import audit
-from actors.timeline.timeline import EventEntry, JsonEntry, Timeline
+from actors.timeline.facts import NO_FACTS
+from actors.timeline.timeline import EventEntry, JsonEntry, Timeline, TransitionEntry, optional_time
 from statecharts.admission import Admission
 from statecharts.base.digests import checksum32, digest64
-from statecharts.base.time import to_rfc3339
+from statecharts.base.states import State, Trigger
+from statecharts.base.time import MILLISECOND, from_rfc3339, to_rfc3339
+from statecharts.machine import Outcome
+from statecharts.messages.events import Event
+from statecharts.messages.payloads import TurnActed
+from statecharts.model.presence import Presence
+from statecharts.model.step import Change
 from statecharts.model.stored import Stored
 from statecharts.policies.rules import Action, is_name_of
 
@@ -26,89 +35,211 @@ _SITUATION_FIELDS = ("street", "to_call", "contributed", "pots")
 _ACTED = Admission.ACTED.id
 
 
-class Fold(Stored, frozen=True):
-    """A recorded turn that ended in a fold, or with a decision to fold. Some ids are digests."""
+class Unrecorded(Stored, frozen=True):
+    """What is needed to write the record of an uneventful turn afterwards.
+
+    Keeping its whole timeline would make the journal store that again for every ordinary turn.
+    """
+
+    policy: tuple[str, str]
+    entry_count: int
+    state: str
+    transition: str
+    arrival: int
+    turn_time_ms: int
+    elapsed_ms: int
+
+
+class LastTurn(Stored, frozen=True):
+    """A seat's last turn. Some ids are digests. The defaults describe a fold."""
 
     turn_id: str
     started_at: int
     hand: int
     player: int
     situation: int
-    """A hash of the betting round and the amounts in the turn's start."""
-    is_certain: bool
-    """Whether the player can have no further turn in the hand, unless the fold is undone.
+    """A hash of the betting round, the amounts and any cards in the turn's start."""
+    is_final: bool
+    """Whether the player can have no further turn in the hand, unless their fold is undone.
 
     That is not certain if the engine has reported no action. The player may have called just before
     the decision, and the report of that call may have been lost. Their turn in the next betting
     round must not be taken for a replay, so a replay must then have the same `situation`.
     """
+    engine: str | None = None
+    """The engine that started the turn. None if even that engine's next turn can be a replay."""
+    by: str | None = None
+    action: str | None = Action.FOLD.value
+    ended_at: int | None = None
+    unrecorded: Unrecorded | None = None
 
 
-def follow_ending(fold: Fold | None, timeline: Timeline) -> Fold | None:
-    """Return the fold that a seat must remember after a timeline has been recorded."""
-    start = _find_start(timeline)
-    decided_action, acted = _find_ending(timeline)
-    is_decided = decided_action == Action.FOLD and not start.get("shadow")
-    if acted is None:
-        if not is_decided:
-            # If this was a replay, another crash may have interrupted it, so keep its fold.
-            return fold
-    elif not _is_fold(acted.payload, is_decided=is_decided):
-        return None
-    return Fold(
+def follow_ending(timeline: Timeline) -> LastTurn:
+    """Return what a seat must remember of a turn that was decided, closed or left to the engine."""
+    decision, acted = _find_ending(timeline)
+    if _find_start(timeline).get("shadow"):
+        decision = None
+    if acted:
+        by = acted.payload.get("by")
+        action = acted.payload.get("action")
+        if action is None and decision and by == "decision":
+            action = decision["action"]
+        return _remember(timeline, by, action, acted.effective_time, is_confirmed=True)
+
+    action = decision["action"] if decision else None
+    last = _remember(timeline, None, action, None, is_confirmed=False)
+    if link := timeline.replay_of:
+        # Another crash may have interrupted the replay. Keep the action that was lost at first.
+        last = replace(last, engine=None)
+        if link.get("by"):
+            ended_at = from_rfc3339(link["ended_at"])
+            last = replace(last, by=link["by"], action=link["action"], ended_at=ended_at)
+    return last
+
+
+def follow_uneventful(timeline: Timeline, outcome: Outcome) -> LastTurn:
+    """Return what a seat must remember of a turn that a step closes without a record."""
+    turn = outcome.before.turn
+    assert turn is not None and isinstance(outcome.cause, Event)  # noqa: S101, PT018 - an action
+    closing = next(effect for effect in outcome.effects if isinstance(effect, Change))
+    unrecorded = Unrecorded(
+        policy=timeline.policy,
+        entry_count=len(timeline.entries),
+        state=closing.source.value,
+        transition=closing.transition,
+        arrival=outcome.at,
+        turn_time_ms=turn.end // MILLISECOND,
+        elapsed_ms=max(0, turn.clock.reading(outcome.date)) // MILLISECOND,
+    )
+    action = outcome.cause.payload(TurnActed).action
+    return _remember(
+        timeline, "player", action, outcome.date, is_confirmed=True, unrecorded=unrecorded
+    )
+
+
+def _remember(
+    timeline: Timeline,
+    by: str | None,
+    action: str | None,
+    ended_at: int | None,
+    *,
+    is_confirmed: bool,
+    unrecorded: Unrecorded | None = None,
+) -> LastTurn:
+    is_fold = _is_fold(action)
+    # After a player's ordinary fold, the same engine's next turn shows only that it reuses hand
+    # ids. Linking the two would record nearly every turn of such an engine.
+    engine = None if is_fold and unrecorded is None else _find_engine(timeline)
+    return LastTurn(
         turn_id=timeline.turn_id,
         started_at=timeline.started_at,
         hand=digest64(timeline.hand_id),
         player=digest64(timeline.player_id),
-        situation=_hash_situation(start),
-        is_certain=acted is not None,
+        situation=_hash_situation(timeline),
+        is_final=is_fold and is_confirmed,
+        engine=engine,
+        by=by,
+        action=action,
+        ended_at=ended_at,
+        unrecorded=unrecorded,
     )
 
 
-def mark_replay(timeline: Timeline, fold: Fold | None, *, is_refused: bool = False) -> Timeline:
-    """Return a new turn's timeline, which names `fold` if the turn is a replay of it.
+@lru_cache(maxsize=64)  # An engine has few names for its actions.
+def _is_fold(action: str | None) -> bool:
+    return is_name_of(action or "", Action.FOLD)
+
+
+def mark_replay(timeline: Timeline, last: LastTurn | None, *, is_refused: bool = False) -> Timeline:
+    """Return a new turn's timeline, which names `last` if the turn is or may be a replay of it.
 
     Args:
         timeline: The timeline, with the entry of its start unless that was lost.
-        fold: The fold that the seat remembers, if any.
+        last: The turn that the seat remembers, if any.
         is_refused: Whether the turn's start was refused. It may then be a delayed start of an
             earlier turn, or belong to a new hand that has reused the id.
     """
-    if fold is None or timeline.started_at <= fold.started_at:
+    if last is None or last.engine == _find_engine(timeline):
         return timeline
-    if fold.hand != digest64(timeline.hand_id) or fold.player != digest64(timeline.player_id):
+    is_same_hand = last.hand == digest64(timeline.hand_id)
+    is_same_player = last.player == digest64(timeline.player_id)
+    if not (is_same_hand and is_same_player) or timeline.started_at <= last.started_at:
         return timeline
-    is_certain = fold.is_certain and not is_refused
-    if not is_certain and fold.situation != _hash_situation(_find_start(timeline)):
+
+    link = audit.EarlierTurn(
+        turn_id=last.turn_id,
+        started_at=to_rfc3339(last.started_at),
+        by=last.by,
+        action=last.action,
+        ended_at=optional_time(last.ended_at),
+    )
+    if last.is_final and not is_refused:
+        return replace(timeline, replay_of=dict(link))
+    start = _find_start(timeline)
+    if not start or last.situation != _hash_situation(timeline):
         return timeline
-    link = audit.TurnLink(turn_id=fold.turn_id, started_at=to_rfc3339(fold.started_at))
-    return replace(timeline, replay_of=dict(link))
+    # If everyone checks, the next betting round begins with the same amounts. Only `street` can
+    # then tell a new turn from a replay. Any other action would have changed the amounts or cards.
+    has_bet = any(is_name_of(last.action or "", name) for name in ("bet", "raise", Action.FOLD))
+    if start.get("street") or timeline.cards or has_bet or Decimal(start.get("to_call", 0)):
+        return replace(timeline, replay_of=dict(link))
+    return replace(timeline, follows=dict(link))
 
 
-def follow_start(fold: Fold | None, timeline: Timeline) -> Fold | None:
-    """Return the fold that a seat must remember after a turn has started."""
-    if fold is None or timeline.replay_of is None:
-        return None
-    # The player may call in the replay, so from now on a later turn proves nothing by itself.
-    return replace(fold, situation=_hash_situation(_find_start(timeline)), is_certain=False)
+def rebuild_record(last: LastTurn | None, later: Timeline) -> Iterator[Timeline]:
+    """Yield the record of the turn to which a later turn is linked, if it has none yet.
+
+    The record has only the player's action. Its other entries count as omitted.
+    """
+    if last is None or last.unrecorded is None or not (later.replay_of or later.follows):
+        return
+    kept = last.unrecorded
+    payload = {"turn_id": last.turn_id, "by": last.by}
+    if last.action is not None:
+        payload["action"] = last.action
+    acted = EventEntry.reconstruct(
+        Trigger.TURN_ACTED,
+        _ACTED,
+        payload,
+        source=last.engine or "?",
+        date=last.ended_at or kept.arrival,
+        arrival=kept.arrival,
+    )
+    closing = TransitionEntry(
+        at=kept.arrival,
+        source=kept.state,
+        target=State.IDLE,
+        trigger=Trigger.TURN_ACTED,
+        until=None,
+        transition=kept.transition,
+        presence=Presence.CONNECTED,
+        processed_at=None,
+    )
+    yield Timeline(
+        table_id=later.table_id,
+        seat=later.seat,
+        turn_id=last.turn_id,
+        hand_id=later.hand_id,
+        player_id=later.player_id,
+        started_at=last.started_at,
+        policy=kept.policy,
+        entries=(acted, closing),
+        omitted=kept.entry_count,
+        facts={**NO_FACTS, "turn_time_ms": kept.turn_time_ms, "elapsed_ms": kept.elapsed_ms},
+        at=kept.arrival,
+    )
 
 
-def _is_fold(acted: Mapping[str, Any], *, is_decided: bool) -> bool:
-    if action := acted.get("action"):
-        return is_name_of(action, Action.FOLD)
-    return is_decided and acted.get("by") == "decision"
-
-
-def _find_ending(timeline: Timeline) -> tuple[str | None, EventEntry | None]:
-    """Return the action that was decided, and the engine's report of the turn's action."""
-    decided_action = None
+def _find_ending(timeline: Timeline) -> tuple[Mapping[str, Any] | None, EventEntry | None]:
+    """Return the decision, and the engine's report of the turn's action."""
+    decision = None
     for entry in timeline.entries:
         if isinstance(entry, EventEntry):
             if entry.transition == _ACTED and entry.payload["turn_id"] == timeline.turn_id:
-                return decided_action, entry
+                return decision, entry
         elif isinstance(entry, JsonEntry) and entry.kind == "decision":
-            decided_action = entry.fields["action"]
-    return decided_action, None
+            decision = entry.fields
+    return decision, None
 
 
 def _find_start(timeline: Timeline) -> Mapping[str, Any]:
@@ -118,5 +249,13 @@ def _find_start(timeline: Timeline) -> Mapping[str, Any]:
     return {}
 
 
-def _hash_situation(start: Mapping[str, Any]) -> int:
-    return checksum32([start.get(name) for name in _SITUATION_FIELDS])
+def _find_engine(timeline: Timeline) -> str:
+    if timeline.entries and isinstance(timeline.entries[0], EventEntry):
+        return timeline.entries[0].source
+    return "?"
+
+
+def _hash_situation(timeline: Timeline) -> int:
+    start = _find_start(timeline)
+    fields = [start.get(name) for name in _SITUATION_FIELDS]
+    return checksum32([*fields, *sorted(timeline.cards)])

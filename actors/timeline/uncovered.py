@@ -17,22 +17,14 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
+from actors.contract.audit import ALREADY_PAUSED, LEFT_TO_ENGINE, LOST, REFUSED
 from actors.shard.result import Abandonment, Refusal
 from actors.timeline import late_reports, replays
 from actors.timeline.entries import event_entry, past_outage_entries, refusal_entry, uncovered_entry
 from actors.timeline.facts import find_facts, find_uncovered_facts
 from actors.timeline.recording import SeatRecording, summarize_sessions
 from actors.timeline.seating import add_earlier_leave, undo_uncovered_leave
-from actors.timeline.timeline import (
-    ALREADY_PAUSED,
-    LEFT_TO_ENGINE,
-    LOST,
-    NO_POLICY,
-    REFUSED,
-    EventEntry,
-    Timeline,
-    TransitionEntry,
-)
+from actors.timeline.timeline import NO_POLICY, EventEntry, Timeline, TransitionEntry
 from actors.timeline.timeouts import remember_engine_timeout
 from statecharts.admission import Admission
 from statecharts.base.states import PRESENCE_TRIGGERS, State, Trigger
@@ -100,7 +92,8 @@ def follow(recording: SeatRecording, event: Event, outcome: Outcome) -> Iterator
     outages = past_outage_entries(outcome, since, until=None)
     entry = replace(entry, verdict="applied", transition=closing.id)
     timeline = timeline.add(*outages, entry)
-    recording.fold = replays.follow_ending(recording.fold, timeline)
+    yield from replays.rebuild_record(recording.last, timeline)
+    recording.last = replays.follow_ending(timeline)
     yield replace(timeline, at=outcome.at)
 
 
@@ -146,9 +139,9 @@ def drop_turn(recording: SeatRecording, at: int) -> SeatRecording:
     shadows and the sessions' users are discarded.
     """
     if recording.timeline is None:
-        return SeatRecording(uncovered=recording.uncovered, fold=recording.fold)
+        return SeatRecording(uncovered=recording.uncovered, last=recording.last)
     lost = recording.timeline.add(uncovered_entry(at, LOST))
-    return SeatRecording(uncovered=lost, fold=recording.fold)
+    return SeatRecording(uncovered=lost, last=recording.last)
 
 
 def add_earlier_pause(timeline: Timeline, table: Table) -> Timeline:
@@ -199,7 +192,7 @@ def _new_refused_timeline(recording: SeatRecording, step: Refusal) -> Timeline |
         cards=start.cards if isinstance(start, DiscardTurn) else (),
     )
     timeline = timeline.add(refusal_entry(step, timeline), uncovered_entry(step.at, REFUSED))
-    timeline = replays.mark_replay(timeline, recording.fold, is_refused=True)
+    timeline = replays.mark_replay(timeline, recording.last, is_refused=True)
     return add_earlier_pause(timeline, step.table)
 
 
@@ -222,7 +215,7 @@ def _new_lost_timeline(recording: SeatRecording, event: Event, outcome: Outcome)
         policy=NO_POLICY,
     )
     timeline = timeline.add(uncovered_entry(outcome.at, LOST))
-    return replays.mark_replay(timeline, recording.fold)
+    return replays.mark_replay(timeline, recording.last)
 
 
 def _is_left_to_engine(event: Event, timeline: Timeline) -> bool:

@@ -1,13 +1,22 @@
 /* The Overview page: status, waiting players, decisions, shards and outages. */
 
 import { get } from "./api.js";
-import { DataTable, renderId, renderNotice, renderState, showStats } from "./components.js";
+import {
+  DataTable,
+  renderDecision,
+  renderId,
+  renderNotice,
+  renderState,
+  renderTurnLink,
+  showStats,
+} from "./components.js";
 import { syncClock } from "./countdown.js";
 import { DecisionsChart } from "./decisions.js";
 import { byId, el, printable, setText, updateChildren } from "./dom.js";
 import {
   MAX_LAG_SECONDS,
   NO_VALUE,
+  formatDateTime,
   formatDuration,
   formatMinute,
   formatNumber,
@@ -27,6 +36,14 @@ const ruleTable = new DataTable(byId("rules"), "Rules of the pending actions", [
   { label: "Rule", render: (pending) => renderId(pending.rule) },
   { label: "Source", render: (pending) => printable(pending.rule_source) },
   { label: "Message to the player", render: (pending) => printable(pending.player_message) },
+]);
+
+const unconfirmedTable = new DataTable(byId("unconfirmed"), "Unconfirmed decisions", [
+  { label: "Time", render: (turn) => formatDateTime(turn.time) },
+  { label: "Turn", render: (turn) => renderTurnLink(turn, turn.turn_id) },
+  { label: "Table", render: (turn) => renderId(turn.table_id) },
+  { label: "Player", render: (turn) => renderId(turn.player_id) },
+  { label: "Decision", render: renderDecision },
 ]);
 
 const shardTable = new DataTable(byId("shards"), "Shards", [
@@ -74,6 +91,7 @@ function showOverview(overview) {
   const emptyText = isCurrent(overview) ? "None" : "No data";
   showFigures(overview, shards, isComplete);
   showSeats(overview, isComplete);
+  showUnconfirmed(overview.unconfirmed);
   showDecisions(overview.decisions);
   updateChildren(
     byId("statistics-error"),
@@ -94,7 +112,7 @@ function showFigures(overview, shards, isComplete) {
   const highlight = (text, isProblem) => el("span", { class: isProblem && "error-text" }, text);
   const backlogs = shards.map((shard) => shard.backlog).filter((backlog) => backlog !== null);
   showStats(byId("stats"), {
-    "Open turns": formatCount(sum(Object.values(states)) - states.idle),
+    "Open turns": formatCount(sum(Object.values(states)) - states.idle - states.auto_action),
     "Waiting players": formatCount(overview.seats.length + overview.omitted_seats),
     [`Decisions (${recent.minutes} min)`]: formatRecent(recent.decisions),
     [`Late (${recent.minutes} min)`]: highlight(formatRecent(recent.late), recent.late > 0),
@@ -120,6 +138,12 @@ function showSeats({ seats, omitted_seats: omitted }, isComplete) {
     rules.set(`${pending.rule} ${pending.rule_source} ${pending.player_message}`, pending);
   }
   ruleTable.update([...rules.values()].sort((a, b) => a.rule.localeCompare(b.rule)));
+}
+
+function showUnconfirmed({ total, turns }) {
+  byId("unconfirmed-section").hidden = total === 0;
+  setText(byId("unconfirmed-total"), `${formatNumber(total)} without an answer from the engine`);
+  unconfirmedTable.update(turns);
 }
 
 function showDecisions(decisions) {

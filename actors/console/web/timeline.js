@@ -51,6 +51,7 @@ function buildModel(entries, connection, start) {
     transitions: timed.filter((entry) => entry.kind === "transition"),
     outages: timed.filter(({ kind, start, end }) => kind === "outage" && start < end),
     stops: timed.filter((entry) => entry.kind === "cut_off"),
+    holds: timed.filter((entry) => entry.kind === "hold"),
     decision: timed.find((entry) => entry.kind === "decision"),
   };
   const range = chooseRange(model);
@@ -163,14 +164,20 @@ function drawAxis({ start, end }, toX, width, height) {
   return ticks;
 }
 
-function drawStates({ states, stops, outages }, toX) {
+function drawStates({ states, stops, holds, outages }, toX) {
   const top = LANE_TOP.state;
+  const turnEnd = states.at(-1)?.end ?? Infinity;
   return [
     states.map(({ state, start, end }) =>
       drawBand(formatState(state), `state-${state}`, toX(start), toX(end), top),
     ),
-    stops.map(({ start, stop_ms: length }) =>
-      drawBand("clock stopped", "outage", toX(start), toX(start + length), top, true),
+    stops.map(({ start, stop_ms: length }) => {
+      const holdStarts = holds.map((hold) => hold.start).filter((time) => time > start);
+      const end = Math.min(start + length, ...holdStarts);
+      return drawBand("clock stopped", "outage", toX(start), toX(end), top, true);
+    }),
+    holds.map(({ start, end }) =>
+      drawBand("held: no gateway", "outage", toX(start), toX(Math.min(end, turnEnd)), top, true),
     ),
     outages.map(({ start, end }) => drawBand("outage", "outage", toX(start), toX(end), top, true)),
   ];

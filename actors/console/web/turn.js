@@ -1,6 +1,6 @@
 /* The Turns page: the latest decisions, search results or one turn, depending on the address. */
 
-import { followAddress, navigate } from "./address.js";
+import { followAddress, navigate, readAddress } from "./address.js";
 import { get } from "./api.js";
 import { announce, setPageTitle } from "./banner.js";
 import {
@@ -28,7 +28,7 @@ const TURN_INTERVAL_MS = 1500;
 const EXACT_IDS = "Ids must be exact: the whole id as the game sent it, in the same case.";
 const NOT_CURRENT = "The console's data is not up to date. This page updates itself when it is.";
 const RESULT_COLUMNS = [
-  { label: "Time", render: (turn) => formatDateTime(turn.ending?.at ?? turn.at) },
+  { label: "Time", render: (turn) => formatDateTime(turn.time) },
   { label: "Turn", render: (turn) => renderTurnLink(turn, turn.turn_id) },
   { label: "Table", render: (turn) => renderId(turn.table_id) },
   { label: "Seat", render: (turn) => turn.seat },
@@ -113,7 +113,8 @@ function getKey({ table_id: table, seat, hand_id: hand, turn_id: turn, at, open 
 
 function renderOutcome(turn) {
   if (turn.open) return el("span", { class: "chip" }, "In progress");
-  return renderEnding(turn.ending);
+  const fault = turn.fault && el("div", { class: "muted" }, `Fault: ${printable(turn.fault)}`);
+  return [renderEnding(turn.ending, turn.is_provisional), fault];
 }
 
 // A single turn
@@ -134,8 +135,12 @@ function showMissingTurn({ body, advice: coverage }) {
 
 function explainAbsence({ reason, has_ended: hasEnded }) {
   if (reason === "acted-in-time") {
-    const why = "They were connected, and there was nothing to decide, so the turn has no record.";
+    const why = "There was nothing to decide, so the turn has no record.";
     return ["success", "The player acted in time", [why]];
+  }
+  if (reason === "refused") {
+    const why = "The reason is below. The turn gets a record when its engine reports how it ended.";
+    return ["warning", "The service refused an event of this turn", [why]];
   }
   if (reason === "pending" && hasEnded) {
     const why = "How it ended is not known yet. This page updates itself when the records arrive.";
@@ -144,7 +149,7 @@ function explainAbsence({ reason, has_ended: hasEnded }) {
   if (reason === "pending") return ["warning", "Not known yet", [NOT_CURRENT]];
   const reasons = [
     "Usually the player acted in time, so there was nothing to decide.",
-    "The turn may also have been refused, or lie outside the period that is covered. See below.",
+    "The turn may also lie outside the period that is covered. See below.",
     EXACT_IDS,
   ];
   return ["info", "This turn is not recorded", reasons];
@@ -194,15 +199,34 @@ function showAddress(query) {
     turnView.open(query);
     return;
   }
-  const ids = ID_PARAMETERS.map((name) => query.get(name)).filter(Boolean);
-  byId("query").value ||= ids.join(" ");
+  byId("query").value ||= joinIds(query);
   setPageTitle(query.size > 0 ? `${byId("query").value || "Search"} - Turns` : "Turns");
   if (query.size === 0) byId("query").focus();
   turnView.close();
   listView.open(query);
 }
 
+function joinIds(query) {
+  return ID_PARAMETERS.map((name) => query.get(name))
+    .filter(Boolean)
+    .join(" ");
+}
+
+/** Return the form's search. Ids that came from the address keep their types until they are edited.
+    Otherwise a search for the player 7 would also find the turns at table 7. */
+function readSearch() {
+  const search = readForm(form);
+  const address = readAddress();
+  const isOneTurn = address.get("table") && address.get("turn");
+  if (!isOneTurn && search.get("q") && search.get("q") === joinIds(address)) {
+    search.delete("q");
+    for (const name of ID_PARAMETERS) if (address.get(name)) search.set(name, address.get(name));
+  }
+  if (!search.get("at_fault")) search.delete("at_fault");
+  return search;
+}
+
 initPage();
-onSubmit(form, () => navigate(readForm(form)));
+onSubmit(form, () => navigate(readSearch()));
 form.addEventListener("input", () => location.search && listView.outdate("Search again."));
 followAddress(showAddress);

@@ -13,11 +13,11 @@ import yaml
 from actors.archive import chain, retention
 from actors.archive.database import Archive
 from actors.archive.queries import Coverage, TurnFilter, find_decisions, find_turns, policy_text
-from actors.archive.records import to_record
+from actors.archive.records import VerificationError, to_record
 from actors.archive.report import build_report
+from actors.archive.schema import stories
 from actors.archive.verification import verify
-from actors.explain.ending import find_ending
-from actors.explain.entries import find_decision
+from actors.explain.story import read_story
 from actors.policy import load_bundled
 from actors.timeline import audit_messages
 from actors.timeline.timeline import MAX_ENTRIES
@@ -90,7 +90,7 @@ def test_a_fold_cannot_be_turned_into_an_action(archive_url: str) -> None:
     assert invoke(*explain).stdout == original
     with Archive(archive_url) as archive, archive.read() as db:
         [decision] = find_decisions(db, TurnFilter(), 10)
-        assert decision.ending == find_ending(CLOSED["data"]["entries"])
+        assert decision.ending == read_story(CLOSED["data"]).ending
         report = build_report(db)
         assert [report.turns, report.disconnects, report.returned] == [1, 1, 0]
 
@@ -145,7 +145,8 @@ def test_a_later_record_cannot_reword_or_move_a_turn(tmp_path: Path) -> None:
 def test_a_later_record_cannot_make_a_turn_unexplainable(tmp_path: Path) -> None:
     spoiled = forge(CLOSED, entries=[*ENTRIES, {"kind": "event", "at": CLOSED["time"]}])
     store(path := tmp_path / "a.db", DECIDED)
-    append(path, spoiled, CLOSED)
+    append(path, forge(CLOSED), body=spoiled)
+    append(path, CLOSED)
     assert look_up(path) == [CLOSED["data"]]
 
 
@@ -162,6 +163,20 @@ def test_a_late_disconnect_has_the_fields_that_readers_need(field: str) -> None:
     del report["data"][field]
     with pytest.raises(KeyError):
         to_record(report)
+
+
+@pytest.mark.parametrize(
+    "change",
+    [stories.update().values(stands=0), stories.delete().where(stories.c.seq < 4)],
+    ids=["edited", "deleted"],
+)
+def test_a_changed_story_fails_even_a_check_from_a_saved_head(archive_url: str, change) -> None:
+    store(archive_url, DECISION, DECIDED, CLOSED)
+    with Archive(archive_url, writable=True) as archive, archive.write() as db:
+        head = verify(db)
+        db.execute(change)
+        with pytest.raises(VerificationError, match="story_altered"):
+            verify(db, head, full=True)
 
 
 def test_a_gap_cannot_write_to_the_terminal() -> None:
@@ -200,7 +215,8 @@ def test_reused_ids_are_pointed_out_and_hide_nothing(tmp_path: Path) -> None:
     [earlier] = play(TimedEvent("turn.started", -200, TURN), replace(CALLED, seconds=-199)).records
     append(
         path,
-        forge(
+        forge(earlier),
+        body=forge(
             earlier,
             sessions=[1],
             facts=None,
@@ -222,7 +238,7 @@ def test_a_truncated_timeline_keeps_what_its_first_record_had(tmp_path: Path) ->
     first, second = (record["data"] for record in driver.records)
     assert 0 < first["omitted_entries"] < second["omitted_entries"]
     assert turn["entries"][:MAX_ENTRIES] == first["entries"]
-    assert find_ending(turn["entries"]) == find_ending(second["entries"])
+    assert read_story(turn).ending == read_story(second).ending
 
 
 @pytest.mark.parametrize("order", [1, -1])
@@ -230,11 +246,11 @@ def test_a_timeline_lost_after_the_decision_is_continued(tmp_path: Path, order: 
     driver = ShardDriver().send(*FOLDED[:3]).advance_to(49)
     driver.shard.fail_over(Record(driver.shard.snapshot()))  # without the recordings
     events = records_of(driver.send(*FOLDED[3:]))
-    assert find_decision([*driver.entries]) is None
+    assert read_story(driver.records[-1]["data"]).decision is None
     store(path := tmp_path / "a.db", *events[::order])
     [turn] = look_up(path)
     assert len(turn["entries"]) == len(ENTRIES)
-    assert find_ending(turn["entries"]) == find_ending(ENTRIES)
+    assert read_story(turn).ending == read_story(CLOSED["data"]).ending
 
 
 @pytest.mark.parametrize("format_", ["cash", "tournament"], ids=["covered", "uncovered"])

@@ -8,9 +8,7 @@ from urllib.parse import urlencode
 import pytest
 
 from actors.console.turns import UNSUPPORTED_RECORD, describe_record
-from actors.explain.answer import explain_sentences
-from actors.explain.entries import select_transitions
-from actors.timeline.late_reports import TOO_LATE
+from actors.explain.phrases import TOO_LATE
 from statecharts import guards
 from statecharts.chart import TRANSITIONS
 from statecharts.decision_table import DECISION_TABLE
@@ -18,7 +16,9 @@ from statecharts.notation import Guard
 from tests.support import timelines
 from tests.support.console.client import Client
 from tests.support.console.records import CUSTOM_POLICY, record_turn
+from tests.support.stories import explain_sentences
 from tests.support.telemetry import counts
+from tests.support.timelines import entries_of
 from tests.support.workers import WorkerHarness
 
 
@@ -55,6 +55,7 @@ async def test_finds_a_turn_by_any_id(harness: WorkerHarness, console: Client, i
     assert turn == {
         "table_id": "t1", "seat": 1, "hand_id": "h1", "turn_id": "u1", "player_id": "p1",
         "at": "2026-03-01T12:00:01.000000Z", "late_ms": turn["late_ms"], "open": False,
+        "time": "2026-03-01T12:00:05.000000Z", "fault": None, "is_provisional": False,
         "ending": {
             "how": "applied", "shadow": False, "action": "check", "rule": "check-available",
             "at": "2026-03-01T12:00:05.000000Z", "card": None, "uncovered": None,
@@ -100,7 +101,7 @@ async def test_closed_turn_has_an_explanation(harness: WorkerHarness, console: C
     assert data["explanation"] == explain_sentences(data["record"])
     [decision] = timelines.entries_of(data["record"]["entries"], "decision")
     assert (decision["action"], decision["rule"]) == ("check", "check-available")
-    path = [entry["transition_id"] for entry in select_transitions(data["record"]["entries"])]
+    path = [entry["transition_id"] for entry in entries_of(data["record"]["entries"], "transition")]
     assert (path[0], path[-1]) == ("turn-begins", "decision-closed")
     assert set(path) <= {item.id for item in TRANSITIONS}
 
@@ -154,6 +155,28 @@ async def test_late_disconnect_is_shown_and_counted(
     assert TOO_LATE["grace"] in turn["explanation"][1]
     assert TOO_LATE["grace"] in turn["reply"]
     assert counts(harness.worker.metrics.late_disconnects) == {(late["gateway"], "grace"): 1}
+
+
+@pytest.mark.parametrize("query", ["Big Joe u 1", "u 1 Big Joe", "h1 Big Joe u 1 t1"])
+async def test_combines_ids_that_contain_spaces(harness, console, query) -> None:
+    await play_decided_turn(harness, console, "u 1", player_id="Big Joe")
+    await play_decided_turn(harness, console, "u 2", player_id="Big Joe")
+    assert await all_pages(console, query.replace(" ", "+"), 5) == [["u 1"]]
+
+
+@pytest.mark.parametrize(("until", "count"), [("2026-03-01", 1), ("2026-03-01+00:01", 0)])
+async def test_date_in_to_includes_that_day(harness, console, until, count) -> None:
+    await play_decided_turn(harness, console)
+    period = f"since=2026-03-01&until={until}"
+    assert (await console.get(f"/api/report?{period}")).json["turns"] == count
+    assert len((await console.get(f"/api/turns?{period}")).json["turns"]) == count
+
+
+async def test_refused_start_is_not_taken_for_an_action(harness, console) -> None:
+    await harness.start_turn("u1", policy="misspelt")
+    await harness.advance(1)
+    await console.update_archive()
+    assert (await console.get("/api/turn?table=t1&turn=u1")).json["reason"] == "refused"
 
 
 async def test_filters_and_pages(harness: WorkerHarness, console: Client) -> None:
