@@ -12,7 +12,7 @@ _DATE = r"(?P<year>\d{4})-(?P<month>\d\d)-(?P<day>\d\d)"
 _COMPACT_DATE = r"(?P<year>\d{4})(?P<month>\d\d)(?P<day>\d\d)"
 _TIMES_OF_DAY = (
     rf"[T ](?P<hour>\d\d?):(?P<minute>\d\d)(:{_SECOND})?",
-    rf"T(?P<hour>\d\d)((?P<minute>\d\d){_SECOND}?)?",
+    rf"[T ](?P<hour>\d\d)((?P<minute>\d\d){_SECOND}?)?",
 )
 _ENDINGS = (f"({_UTC})?", *(f"{time}({_UTC}|{_OFFSET})?" for time in _TIMES_OF_DAY))
 """What may follow a date. An offset needs a time of day, or it could be meant as that time."""

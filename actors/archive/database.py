@@ -43,12 +43,12 @@ _EXPECTED = "expected a file path or postgresql://user:password@host/database"
 _SEVERAL_HOSTS = "postgresql://user:password@/database?host=db-1:5432&host=db-2:5432"
 _CONNECTION_STRING = re.compile(r"^[\w\s'\"]+=|password\s*=", re.IGNORECASE)
 """libpq's `keyword=value` form. To name a file such as `room=1.db`, write `./room=1.db`."""
-_NAME_CHARACTERS = r"\w .,+()\[\]&#\x80-\U0010ffff-"
-_PLAIN_PATH = re.compile(rf"[{_NAME_CHARACTERS}]*(/[/:=@~%'!\\{_NAME_CHARACTERS}]*)?")
+_NAME_CHARACTERS = r"\w .,+()\[\]&#'!~\x80-\U0010ffff-"
+_PLAIN_PATH = re.compile(rf"(?!['~])[{_NAME_CHARACTERS}]*(/[/:=@%\\{_NAME_CHARACTERS}]*)?")
 """A path. Its first part has fewer characters, so that `host:5432` or `~/a.db` is not one."""
 _NOT_A_PATH = (
-    f"{_EXPECTED}, without quotes or unexpanded variables; for a file with an unusual name,"
-    " write sqlite:///NAME"
+    f"{_EXPECTED}, without quotes, comments or unexpanded variables; for a file with an unusual"
+    " name, write sqlite:///NAME"
 )
 
 
@@ -278,8 +278,9 @@ def _is_plain_path(text: str) -> bool:
     """Return whether a setting is a path. Anything else must not become the name of a new file."""
     if not text or text != text.strip() or not _PLAIN_PATH.fullmatch(text):
         return False
-    # A path may contain `:` and `=`, but not as a mistyped URL or a connection string does.
-    return not re.search(r":/|:.*@", text) and not _CONNECTION_STRING.search(text)
+    # A path may contain `:`, `=` and `#`, but not as a mistyped URL, a connection string or a
+    # comment after the value does.
+    return not re.search(r":/|:.*@|(^| )#( |$)", text) and not _CONNECTION_STRING.search(text)
 
 
 def _find_url_error(text: str) -> str | None:

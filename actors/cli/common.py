@@ -11,7 +11,7 @@ from datetime import UTC, datetime, timedelta
 from functools import partial, wraps
 from inspect import Signature, signature
 from pathlib import Path
-from typing import Annotated, NoReturn, TypeVar
+from typing import Annotated, NoReturn
 
 import typer
 
@@ -25,32 +25,30 @@ flag = partial(typer.Option, metavar="")
 
 _QUOTES = tuple("\"'`\u2018\u2019\u201c\u201d\u201e")
 
-T = TypeVar("T")
 
+def clean_setting(text: str) -> str:
+    """Return a setting without the white space around it, such as a Secret's final newline.
 
-def check_setting_text(text: str) -> None:
-    """Raise `ValueError` if a setting has characters that its file's syntax has left around it.
-
-    `docker run --env-file` keeps quotes and spaces, and a Kubernetes Secret keeps a final newline.
-    The message never includes the value, which may be a secret.
+    Raises:
+        ValueError: If it has a carriage return or is in quotes, both of which `docker run
+            --env-file` keeps. The message never includes the value, which may be a secret.
     """
     if "\r" in text:
         raise ValueError(
             "contains a carriage return; save the file that sets it with Unix line endings (LF)"
         )
-    if text != text.strip():
-        raise ValueError("begins or ends with a space or a line break; remove it")
-    if text.startswith(_QUOTES) or text.endswith(_QUOTES):
-        raise ValueError("begins or ends with a quote; remove the quotes from the value")
+    text = text.strip()
+    if text.startswith(_QUOTES) and text.endswith(_QUOTES):
+        raise ValueError("is in quotes; remove them from the value")
+    return text
 
 
-def check_setting_option(value: T) -> T:
-    """Apply `check_setting_text` to an option that Typer may have read from the environment."""
+def clean_setting_option(text: str) -> str:
+    """Apply `clean_setting` to an option that Typer may have read from the environment."""
     try:
-        check_setting_text(str(value))
+        return clean_setting(text)
     except ValueError as error:
         raise typer.BadParameter(str(error)) from None
-    return value
 
 
 def warn_of_skipped_policies(folder: Path | None) -> None:
@@ -63,7 +61,9 @@ def warn_of_skipped_policies(folder: Path | None) -> None:
 
 
 def _check_policy_directory(folder: Path | None) -> Path | None:
-    warn_of_skipped_policies(check_setting_option(folder))
+    name = clean_setting_option(str(folder or ""))
+    folder = Path(name) if name else None
+    warn_of_skipped_policies(folder)
     return folder
 
 

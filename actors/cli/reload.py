@@ -13,7 +13,7 @@ from actors import policy as policies
 from actors.cli.common import (
     EXIT_FAILURE,
     PolicyDirectoryOption,
-    check_setting_option,
+    clean_setting_option,
     exit_with_error,
 )
 from actors.policy import PolicyError
@@ -33,7 +33,7 @@ def reload(
         typer.Option(
             metavar="HOST:PORT",
             envvar="SEATWARDEN_HEALTH",
-            callback=check_setting_option,
+            callback=clean_setting_option,
             help="The worker's health address.",
         ),
     ],
@@ -42,7 +42,7 @@ def reload(
         typer.Option(
             metavar="NAME|FILE",
             envvar="SEATWARDEN_POLICY",
-            callback=check_setting_option,
+            callback=clean_setting_option,
             help="The default policy.",
         ),
     ] = policies.DEFAULT,

@@ -33,7 +33,7 @@ from actors.broker.address import (
 from actors.broker.slots import SLOTS
 from actors.broker.tls import SETTINGS, create_context
 from actors.broker.topology import DEFAULT_RETENTION, Retention
-from actors.cli.common import check_setting_text
+from actors.cli.common import clean_setting
 from actors.files import read_secret
 from actors.policy import DEFAULT
 from actors.worker.options import COMMIT_INTERVAL_SECONDS, Options
@@ -45,6 +45,7 @@ PREFIX = "SEATWARDEN_"
 CONSOLE_PREFIX = f"{PREFIX}CONSOLE"
 """Variables with this prefix are read only by `seatwarden console`."""
 _ANY_CASE = BeforeValidator(str.lower)
+_POSTGRESQL_URL = re.compile(r"\s*postgres[\w+]*://")
 
 
 class SettingsError(Exception):
@@ -78,9 +79,8 @@ class EnvironmentSettings(BaseSettings):
 
     @field_validator("*", mode="before")
     @classmethod
-    def _refuse_stray_characters(cls, value: object) -> object:
-        check_setting_text(str(value))
-        return value
+    def _clean(cls, value: object) -> object:
+        return clean_setting(str(value)) if isinstance(value, str | Path) else value
 
 
 class Settings(EnvironmentSettings):
@@ -193,9 +193,18 @@ class Settings(EnvironmentSettings):
     @classmethod
     def _empty_as_none(cls, value: object, info: ValidationInfo) -> object:
         is_optional = cls.model_fields[info.field_name or ""].default is None
-        if value == "" and is_optional:
+        if is_optional and not clean_setting(str(value)):
             return None
         return value
+
+    @field_validator("archive_url", mode="before")
+    @classmethod
+    def _refuse_padded_file(cls, url: str | None) -> str | None:
+        # The records may be in a file whose name has that white space. Dropping it would silently
+        # start a second archive.
+        if url and url != clean_setting(url) and not _POSTGRESQL_URL.match(url):
+            raise ValueError("begins or ends with a space or a line break; remove it")
+        return url
 
     @field_validator("amqp_url")
     @classmethod
@@ -234,7 +243,7 @@ class Settings(EnvironmentSettings):
         if url:
             return url
         if file := info.data.get("archive_url_file"):
-            return read_secret(file, "URL").strip()
+            return clean_setting(read_secret(file, "URL"))
         return None
 
     @model_validator(mode="after")

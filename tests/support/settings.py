@@ -15,7 +15,8 @@ HEADER = """\
 <!-- Generated from the settings' docstrings by `make schemas`. -->
 
 Settings are environment variables, read once at start-up. A command's flags take precedence.
-A value that begins or ends with a quote, a space or a line break is refused.
+A value in quotes is refused. White space around a value is ignored, except around the path of
+an SQLite archive, where it is refused.
 `seatwarden config` validates and prints the settings, with secrets hidden. Only
 `seatwarden console` reads those that start with `SEATWARDEN_CONSOLE`.
 

@@ -81,7 +81,7 @@ def test_no_break_space_in_a_comment_is_accepted() -> None:
     assert parse("name: house #\xa0ours\ngrace: []\n", "house.yaml").name == "house"
 
 
-@pytest.mark.parametrize("form", ['"{}"', "'{}'", "\u201c{}\u201d", "{}\n", " {}", "{} "])
+@pytest.mark.parametrize("form", ['"{}"', "'{}'", "\u201c{}\u201d", '"{}"\n'])
 @pytest.mark.parametrize(
     ("command", "name", "value"),
     [
@@ -93,22 +93,73 @@ def test_no_break_space_in_a_comment_is_accepted() -> None:
         ("policy list", "POLICIES", "."),
     ],
 )
-def test_stray_characters_are_refused_in_every_setting(
+def test_kept_quotes_are_refused_in_every_setting(
     form: str, command: str, name: str, value: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
     result = invoke(*command.split(), stdin=None, **{f"SEATWARDEN_{name}": form.format(value)})
     assert result.exit_code == 2
     assert f"SEATWARDEN_{name}" in result.stderr
-    assert "begins" in result.stderr
+    assert "quotes" in result.stderr
     assert not list(tmp_path.iterdir())
+
+
+@pytest.mark.parametrize("form", ["{}\n", " {}", "{} "])
+@pytest.mark.parametrize(
+    ("command", "name", "value"),
+    [
+        ("config", "AMQP_URL", "amqp://worker:secret@127.0.0.1/room"),
+        ("config", "ARCHIVE_URL", "postgresql://reader@127.0.0.1/room?sslmode=require"),
+        ("config", "SHARDS", "4"),
+        ("config", "POLICY", "adda52"),
+        ("config", "POLICIES", "."),
+        ("config", "READY_FILE", ""),
+        ("policy list", "POLICIES", "."),
+        ("policy list", "POLICIES", ""),
+    ],
+)
+def test_space_around_a_setting_is_ignored(
+    form: str, command: str, name: str, value: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "house.yaml").write_text("name: house\ngrace: []\n")
+    clean = invoke(*command.split(), stdin=None, **{f"SEATWARDEN_{name}": value})
+    padded = invoke(*command.split(), stdin=None, **{f"SEATWARDEN_{name}": form.format(value)})
+    assert (padded.exit_code, padded.stdout) == (0, clean.stdout)
+
+
+@pytest.mark.parametrize("typed", [f"{TOKEN}\n", f"{TOKEN}'", f"`{TOKEN}"])
+def test_generated_token_is_accepted(typed: str) -> None:
+    assert ConsoleSettings(console_token=typed).token == typed.strip()
+
+
+@pytest.mark.parametrize("value", ["a.db\n", " a.db", "sqlite:///a.db\n", " "])
+def test_space_around_an_sqlite_archive_is_refused(
+    value: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    result = invoke("archive", "migrate", SEATWARDEN_ARCHIVE_URL=value)
+    assert result.exit_code == 2
+    assert "SEATWARDEN_ARCHIVE_URL: begins or ends" in result.stderr
+    assert not list(tmp_path.iterdir())
+
+
+@pytest.mark.parametrize("content", ["'a.db'\n", "\u201ca.db\u201d\n"])
+def test_quotes_in_the_file_of_an_archive_url_are_refused(
+    content: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    file = tmp_path / "url"
+    file.write_text(content, "utf-8")
+    assert invoke("archive", "migrate", SEATWARDEN_ARCHIVE_URL_FILE="url").exit_code == 2
+    assert list(tmp_path.iterdir()) == [file]
 
 
 @pytest.mark.parametrize(
     "value",
     ["$(DATABASE_URL)", "${URL}", "$URL", "%URL%", "{{ url }}", "<url>", "host:5432",
      "sqlite:a.db", "user@host/db", "~/a.db", ":memory:", "sqlite:///:memory:", "./$(NAME).db",
-     "host:5432/db", "Server=db;Database=a", "a\nb.db"],
+     "host:5432/db", "Server=db;Database=a", "a\nb.db", "a.db # records", "'a.db"],
 )  # fmt: skip
 def test_archive_that_is_neither_url_nor_path_is_refused(
     value: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -124,6 +175,7 @@ def test_archive_that_is_neither_url_nor_path_is_refused(
     ("value", "name"),
     [
         ("archive", "archive"),
+        ("o'brien~1!.db", "o'brien~1!.db"),
         ("März (copy).db", "März (copy).db"),
         ("./2026-01-05T20:15.db", "2026-01-05T20:15.db"),
         ("sqlite:///$odd.db", "$odd.db"),
