@@ -219,7 +219,7 @@ def _check_players(fields: Mapping[str, Any]) -> None:
         raise ValueError("blinds_or_straddles needs an entry for each player")
     for name in ("antes", "blinds_or_straddles"):
         # PokerKit drops the extra entries, which a decimal comma as in [0,5, 1] produces.
-        if isinstance(fields[name], list) and len(fields[name]) > players:
+        if len(fields[name]) > players:
             raise ValueError(f"{name} has {len(fields[name])} entries for {players} players")
 
 
@@ -235,12 +235,11 @@ def _is_list_of(is_valid: Callable[[object], bool]) -> Callable[[object], bool]:
     return lambda value: isinstance(value, list) and all(map(is_valid, value))
 
 
-_are_numbers = _is_list_of(_is_number)
 _NUMBER = (_is_number, "be one number, without quotes")
-_NUMBERS = (_are_numbers, "be a list of numbers, without quotes")
+_NUMBERS = (_is_list_of(_is_number), "be a list of numbers, without quotes")
 _TEXTS = (_is_list_of(_is_text), "be a list of texts, each in quotes")
 _FIELD_TYPES: Mapping[str, tuple[Callable[[object], bool], str]] = {
-    "antes": (lambda value: _is_number(value) or _are_numbers(value), _NUMBERS[1]),
+    "antes": _NUMBERS,
     "blinds_or_straddles": _NUMBERS,
     "starting_stacks": _NUMBERS,
     "min_bet": _NUMBER,
@@ -287,7 +286,7 @@ def _assign_seats(history: HandHistory) -> tuple[int, ...]:
     seats = tuple(history.seats or ())
     valid = set(seats) & set(range(1, MAX_SEATS + 1))
     if len(seats) == len(valid) == count:
-        return seats
+        return tuple(int(seat) for seat in seats)
     return tuple(range(1, count + 1))
 
 

@@ -169,7 +169,7 @@ def find_skipped(folder: Path | None) -> list[SkippedFile]:
     for path in paths:
         if path in subfolders:
             nested = islice(_find_nested_policies(path), _MAX_SKIPPED_PER_SUBFOLDER)
-            reason = f"it is in a subfolder; move it to {folder}"
+            reason = f"it is in a subfolder; if it is a policy, move it to {folder}"
             skipped += [SkippedFile(file, reason) for file in nested]
         elif not _has_policy_suffix(path):
             skipped.append(SkippedFile(path, f"its name does not end in {' or '.join(SUFFIXES)}"))

@@ -183,4 +183,4 @@ def test_queue_with_a_delivery_limit_is_not_read(
 def test_invalid_since_option() -> None:
     result = CliRunner().invoke(app, ["dead-letters", "list", "--since", "yesterday"])
     assert result.exit_code == 2
-    assert "--since: must be a date or a time" in result.stderr
+    assert "--since: must be a date, or a date and a time" in result.stderr

@@ -114,6 +114,7 @@ def test_text_does_not_count_as_nesting() -> None:
         (hand(["p2 cbr 1 0", "p1 f"]), "one number"),
         (hand(blinds_or_straddles=[0, 5, 1]), "blinds_or_straddles has 3 entries for 2 players"),
         (hand(antes=[0, 5, 0, 5]), "antes has 4 entries"),
+        (hand(antes=0), "antes must be a list"),
         (hand().replace("min_bet", "minbet"), "the field min_bet is missing"),
         (hand(variant="FT"), "the field small_bet is missing"),
         (hand(min_bet=[2]), "min_bet must be one number"),
@@ -136,3 +137,8 @@ def test_omitted_check_is_played(omitted: int) -> None:
     del actions[omitted]
     [loose], _ = parse_hands(hand(actions), "mine")
     assert loose.bets == complete.bets
+
+
+def test_seats_with_a_decimal_point_are_whole_numbers() -> None:
+    [record], _ = parse_hands(hand(seats=[2.0, 5.0]), "mine")
+    assert [str(seat) for seat in record.seats] == ["2", "5"]
