@@ -394,7 +394,7 @@ def test_moved_flag(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         (["--turn", "u", "--amqp", "amqp://127.0.0.1:1/"], "127.0.0.1:1"),
         ([*SINCE, "--moved", "--unapplied"], "only one of"),
         (["--turn", "u", "--archive", "missing.db"], "archive_missing"),
-        (["--until", "tomorrow"], "ISO 8601"),
+        (["--until", "tomorrow"], "a date and a time"),
         ([*SINCE, "--until", to_rfc3339(START)], "--until: must be later than --since"),
     ],
 )
