@@ -16,20 +16,22 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
+from msgspec.structs import asdict
+
 from actors.admin import topology
 from actors.admin.findings import CheckContext
 from actors.broker.streams import StreamMissingError
 from actors.broker.topology import AUDIT
 from actors.broker.transport import Connection
-from actors.contract.audit import EventEntry as RecordedEvent
-from actors.contract.audit import EventPayload, TurnData
-from actors.explain.ending import Ending, How, find_ending
-from actors.explain.entries import find_opening, publisher_time, select_events
-from actors.explain.facts import Event, elapsed, find_unmatched_choice, get_facts, has_no_session
+from actors.contract.audit import NOT_COVERED
+from actors.explain.ending import Ending, How
+from actors.explain.record import Event as RecordedEvent
+from actors.explain.record import Json, Payload, elapsed
+from actors.explain.story import Story, read_story
 from actors.shard.gateways import GatewayStatus, find_without_heartbeats
 from actors.shard.shard import ENGINE_TIMEOUT
 from actors.timeline import late_reports, timeline
-from actors.timeline.timeline import NOT_COVERED, EventEntry
+from actors.timeline.timeline import EventEntry
 from actors.worker import layout
 from actors.worker.fallbacks import was_owed_decision
 from actors.worker.journal import Record
@@ -196,7 +198,7 @@ class Traffic:
         """
         return any(start <= until and since <= end for since, until in self.disruptions)
 
-    def add_record(self, record: Event) -> None:
+    def add_record(self, record: Json) -> None:
         """Add a refusal, late disconnect or timeline from the audit stream."""
         data = record["data"]
         at = from_rfc3339(record["time"])
@@ -211,13 +213,14 @@ class Traffic:
             if not self.is_disrupted(at, at):
                 self._add_late_disconnect(record)
         else:
-            ending = find_ending(data["entries"])
-            if ending.how is How.FALLBACK:
-                self._add_fallback(record["subject"], data, ending)
+            story = read_story(data)
+            is_fallback = story.ending.how is How.FALLBACK
+            if is_fallback and was_owed_decision(data["entries"], self.policies):
+                self._add_fallback(record["subject"], story)
             # A turn has no policy digest if its `turn.started` was refused or lost.
-            if data["policy"]["digest"]:
-                self._add_turn(record["subject"], data, ending)
-                self._add_recorded_omissions(record["subject"], data, ending)
+            if story.policy.digest:
+                self._add_turn(record["subject"], story)
+                self._add_recorded_omissions(record["subject"], story)
 
     def add_shard(self, state: Record) -> None:
         """Add a shard's committed state. Call this after adding the audit records."""
@@ -281,7 +284,7 @@ class Traffic:
         # quiet for that long, so several closed turns are evidence too.
         return now - last_arrival > MAX_DELAY or len(seat.closed_turns) >= MIN_OCCURRENCES
 
-    def _add_late_disconnect(self, record: Event) -> None:
+    def _add_late_disconnect(self, record: Json) -> None:
         data = record["data"]
         # Count a player's leaving with the gateway's other disconnects. If leaves were counted
         # separately, a single late leave would be 100% of its group, and exceed `MIN_SHARE`.
@@ -302,11 +305,15 @@ class Traffic:
                 turn = _subject(seat), seat.turn.turn_id
                 self._add_omissions(turn, seat.turn.policy, opening.payload)
 
-    def _add_recorded_omissions(self, seat: str, data: TurnData, ending: Ending) -> None:
-        start = find_opening(data["entries"])
-        policy = self.policies.by_digest.get(data["policy"]["digest"]) if self.policies else None
-        if start and policy and not ending.uncovered:
-            self._add_omissions((seat, data["turn_id"]), policy, start["payload"])
+    def _add_recorded_omissions(self, seat: str, story: Story) -> None:
+        policy = self.policies.by_digest.get(story.policy.digest) if self.policies else None
+        if story.opening and policy and not story.ending.uncovered:
+            start = {
+                name: value
+                for name, value in asdict(story.opening.payload).items()
+                if value is not None
+            }
+            self._add_omissions((seat, story.turn_id), policy, start)
 
     def _add_omissions(
         self, turn: tuple[str, str], policy: Policy, start: Mapping[str, Any]
@@ -314,79 +321,78 @@ class Traffic:
         for omission in find_omissions(policy, start):
             self.omissions[policy.name, omission].add(turn)
 
-    def _add_fallback(self, seat: str, data: TurnData, ending: Ending) -> None:
-        if was_owed_decision(data["entries"], self.policies):
-            report = select_events(data["entries"])[-1]
-            self.fallbacks[process_name(report["source"])].add((seat, data["turn_id"], ending.at))
+    def _add_fallback(self, seat: str, story: Story) -> None:
+        engine = process_name(story.events[-1].source)
+        self.fallbacks[engine].add((seat, story.turn_id, story.ending.at))
 
-    def _add_turn(self, seat: str, data: TurnData, ending: Ending) -> None:
-        entries = data["entries"]
-        policy = data["policy"]
-        events = select_events(entries)
-        start = find_opening(entries)
-        self.recorded_policies[policy["digest"]] = policy["name"]
-        own_policy = data.get("replaced_policy", policy)
-        self.recorded_policies[own_policy["digest"]] = own_policy["name"]
-        if start and "policy" not in start["payload"]:
-            self.defaults.add(own_policy["digest"])
-        is_offline = start is not None and start["payload"].get("connected") is False
+    def _add_turn(self, seat: str, story: Story) -> None:
+        ending = story.ending
+        policy = story.policy
+        events = story.events
+        start = story.opening
+        self.recorded_policies[policy.digest] = policy.name
+        own_policy = story.replaced_policy or policy
+        self.recorded_policies[own_policy.digest] = own_policy.name
+        if start and start.payload.policy is None:
+            self.defaults.add(own_policy.digest)
+        is_offline = start is not None and start.payload.connected is False
         if is_offline:
             self.offline.add(seat)
 
         if start and ending.uncovered in NOT_COVERED:
-            remedy = _choose_coverage_remedy(start["payload"], ending.uncovered)
-            self.uncovered[policy["name"], ending.uncovered, remedy].add((seat, data["turn_id"]))
-        choice = find_unmatched_choice(data)
-        if choice and choice["verdict"] != "refused":  # A refusal has its own finding.
-            self.unmatched_choices[process_name(choice["source"])].add((seat, data["turn_id"]))
+            remedy = _choose_coverage_remedy(start.payload, ending.uncovered)
+            self.uncovered[policy.name, ending.uncovered, remedy].add((seat, story.turn_id))
+        choice = story.unmatched_choice
+        if choice and choice.verdict != "refused":  # A refusal has its own finding.
+            self.unmatched_choices[process_name(choice.source)].add((seat, story.turn_id))
         if ending.by is None or ending.uncovered:
             # Either the turn has not closed, and will be recorded again when it does, or the
             # service did not time it.
             return
         self._add_recorded_events(events)
-        is_connect_due = elapsed(data["started_at"], ending.reported_at) > MAX_DELAY
+        is_connect_due = elapsed(story.started_at, ending.reported_at) > MAX_DELAY
         # A turn that starts with `connected` set to false may rightly have no session, because the
         # player may have no socket. But an engine may send that value for every turn. So still
         # report the missing session if the player acted, which shows that they had a socket.
         has_socket = not is_offline or ending.how is How.PLAYER
-        if has_no_session(data) and is_connect_due and has_socket:
+        if story.connection.has_no_session and is_connect_due and has_socket:
             self.sessionless.add(seat)
 
-        arrivals = [from_rfc3339(event["arrival"]) for event in events]
+        arrivals = [from_rfc3339(event.at) for event in events]
         if arrivals and self.is_disrupted(min(arrivals), max(arrivals)):
             return
         self._add_report_delays(events)
-        facts = get_facts(data)
-        if ending.how is How.PLAYER and facts["presence"] == Presence.DISCONNECTED:
-            key = seat, data["player_id"], facts["disconnected_at"]
+        facts = story.facts
+        if ending.how is How.PLAYER and facts.presence == Presence.DISCONNECTED:
+            key = seat, story.player_id, facts.disconnected_at
             self.acted_while_disconnected[key].append(from_rfc3339(ending.reported_at))
         if start:
             self._add_decision(seat, start, ending, events)
 
     def _add_recorded_events(self, events: Iterable[RecordedEvent]) -> None:
         for event in events:
-            if event["type"] and event["time"]:  # An undecodable message has no type or time.
-                sent = from_rfc3339(event["time"])
-                arrival = from_rfc3339(event["arrival"])
-                self._add_event(event["type"], event["source"], sent, arrival)
+            if event.type and event.time:  # An undecodable message has no type or time.
+                sent = from_rfc3339(event.time)
+                arrival = from_rfc3339(event.at)
+                self._add_event(event.type, event.source, sent, arrival)
 
     def _add_report_delays(self, events: Iterable[RecordedEvent]) -> None:
         for event in events:
-            is_disconnect = event["type"] == Trigger.PLAYER_DISCONNECTED
-            is_loss = is_disconnect and event["payload"].get("reason") != LEFT
-            if is_loss and event["time"] and event["verdict"] == "applied":
-                key = event["source"], Trigger.PLAYER_DISCONNECTED
-                self.report_delays[key].append(elapsed(event["time"], event["arrival"]))
+            is_disconnect = event.type == Trigger.PLAYER_DISCONNECTED
+            is_loss = is_disconnect and event.payload.reason != LEFT
+            if is_loss and event.time and event.verdict == "applied":
+                key = event.source, Trigger.PLAYER_DISCONNECTED
+                self.report_delays[key].append(elapsed(event.time, event.at))
 
     def _add_decision(
         self, seat: str, start: RecordedEvent, ending: Ending, events: list[RecordedEvent]
     ) -> None:
         if ending.decision is None or ending.is_shadow:
             return
-        engine = start["source"]
+        engine = start.source
         self.decisions[engine] += 1
         transit = _measure_transit(start, events[-1], ending)
-        waited = elapsed(ending.decision["processed_at"], ending.reported_at) - max(0, transit)
+        waited = elapsed(ending.decision.processed_at, ending.reported_at) - max(0, transit)
         if ending.by in {"decision", "fallback"} or waited <= MAX_DELAY:
             return
         if ending.how is How.ENGINE:
@@ -398,7 +404,7 @@ class Traffic:
         # Leave out turns that were paused or extended. If the service decided before the pause or
         # the extension arrived, the engine holds the decision. The turn stays open meanwhile, so
         # the player may rightly act, or the engine may cancel the turn.
-        elif not any(event["type"] in _DELAYING for event in events):
+        elif not any(event.type in _DELAYING for event in events):
             reported_at = from_rfc3339(ending.reported_at)
             # A very negative `transit` means that the turn's start was delayed, for example by a
             # broken link. How long the closing took to arrive is then unknown, so it counts as
@@ -424,13 +430,13 @@ def _measure_transit(start: RecordedEvent, closing: RecordedEvent, ending: Endin
     If the closing has another source than the start, or is not the event that `ending` reports,
     this returns the ending's own time in transit instead.
     """
-    if closing["source"] != start["source"] or closing["arrival"] != ending.reported_at:
+    if closing.source != start.source or closing.at != ending.reported_at:
         return elapsed(ending.at, ending.reported_at)
     # Subtract the start's apparent delay, which cancels out any error of the engine's clock.
     # Otherwise every closing from an engine whose clock is 30 s behind would seem delayed, and
     # `_add_decision` would excuse that engine for ignoring every decision.
-    offset = elapsed(publisher_time(start), start["arrival"])
-    return elapsed(publisher_time(closing), closing["arrival"]) - offset
+    offset = elapsed(start.sent_at, start.at)
+    return elapsed(closing.sent_at, closing.at) - offset
 
 
 def _subject(seat: Seat) -> str:
@@ -471,10 +477,10 @@ async def observe(connection: Connection, context: CheckContext) -> Traffic | No
     return traffic
 
 
-def _choose_coverage_remedy(start: EventPayload, reason: str) -> str:
-    if start.get("shadow"):
+def _choose_coverage_remedy(start: Payload, reason: str) -> str:
+    if start.shadow:
         remedy = 'Start such shadow turns with policy="timer-only", or another that covers them.'
-    elif other := start.get("if_uncovered"):
+    elif other := start.if_uncovered:
         return (
             f"The workers have no policy {other} that covers them either.\n"
             "Use a policy of your own that does. A discard's variant must be in `covers_discards`."

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from actors.contract.audit import TurnData
 from actors.demo.events import InputEvent
-from actors.explain.ending import find_ending
+from actors.explain.story import read_story
 from actors.shard.shard import Shard
 from actors.timeline.recorder import Recorder
 from actors.timeline.timeline import Timeline
@@ -66,15 +66,15 @@ def _shows_a_disconnect(turn: TurnData) -> bool:
 
 
 def _is_folded_after_grace(turn: TurnData) -> bool:
-    ending = find_ending(turn["entries"])
+    ending = read_story(turn).ending
     decision = ending.decision
     if decision is None or ending.by != "decision":
         return False
-    return decision["rule"] == Rule.GRACE_EXPIRED and decision["basis"] == Basis.PUBLISHED
+    return decision.rule == Rule.GRACE_EXPIRED and decision.basis == Basis.PUBLISHED
 
 
 def _returns_and_acts(turn: TurnData) -> bool:
-    ending = find_ending(turn["entries"])
+    ending = read_story(turn).ending
     if ending.by != "player" or ending.action == "fold":  # A fold is the other example.
         return False
     states = [entry["to"] for entry in turn["entries"] if entry["kind"] == "transition"]

@@ -60,6 +60,7 @@ class Payload(Struct, frozen=True):
     player_id: str | None = None
     turn_seconds: _Number | None = None
     kind: str = "betting"
+    variant: str | None = None
     policy: str | None = None
     if_uncovered: str | None = None
     connected: bool | None = None

@@ -7,11 +7,11 @@ should have decided that turn (`was_owed_decision`).
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from actors.contract.audit import Entry
+from actors.contract.audit import NOT_COVERED, Entry
 from actors.shard.result import Result
 from actors.shard.shard import Shard
 from actors.timeline.recorder import AuditRecord
-from actors.timeline.timeline import NOT_COVERED, EventEntry, Timeline
+from actors.timeline.timeline import EventEntry, Timeline
 from statecharts.admission import Admission
 from statecharts.machine import Outcome
 from statecharts.messages.errors import RefusalCode

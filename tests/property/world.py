@@ -14,8 +14,7 @@ from typing import Any, NamedTuple
 
 from hypothesis import currently_in_test_context, note
 
-from actors.explain.ending import find_ending
-from actors.explain.facts import count_extra_ms
+from actors.explain.story import read_story
 from actors.timeline.timeline import Timeline
 from statecharts.base.states import Impairment
 from statecharts.base.time import MILLISECOND
@@ -368,7 +367,7 @@ class _Run:
             sum(account.spent + account.hand_spent for account in table.accounts) // MILLISECOND,
             sum(len(account.protection_uses) for account in table.accounts),
             sum(account.decisions for account in table.accounts),
-            count_extra_ms(data, find_ending(data["entries"])),
+            read_story(data).extra_ms,
         )
         action = self.decision.action if self.decision else None
         is_held = self.decision is not None and self.decision.at < _instant(self.decided - 1)

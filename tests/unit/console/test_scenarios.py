@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 import yaml
 
-from actors.explain.entries import select_transitions
 from tests.support.cli import invoke
 from tests.support.console.client import running_console
+from tests.support.timelines import entries_of
 from tests.support.workers import WorkerHarness
 
 FORM: dict[str, Any] = {
@@ -41,7 +41,7 @@ async def test_form_returns_the_decision_and_its_timeline() -> None:
     assert data["errors"] == []
     assert (run["decision"]["action"], run["decision"]["at_seconds"]) == ("fold", 38)
     assert "00:00:38.000" in run["explanation"][0]
-    assert select_transitions(run["record"]["entries"])[-1]["transition_id"] == "grace-over"
+    assert entries_of(run["record"]["entries"], "transition")[-1]["transition_id"] == "grace-over"
     assert run["record"]["turn_id"] == "h1-1"
     assert run["passed"] is None
 

@@ -13,7 +13,6 @@ from actors.broker.memory import MemoryConnection, MemoryConsumer
 from actors.broker.slots import BROADCAST_KEY, HEARTBEAT_KEY
 from actors.broker.topology import AUDIT, GATEWAY_EVENTS, HEARTBEATS
 from actors.broker.transport import Delivery
-from actors.explain.reply import write_reply
 from actors.timeline import late_reports, timeline
 from actors.worker.heartbeats import HeartbeatDecoder
 from actors.worker.options import Options
@@ -23,6 +22,7 @@ from statecharts.messages.payloads import Role
 from tests.support.audit import audit_records
 from tests.support.clients import until
 from tests.support.publishers import backend_queue, backend_topology
+from tests.support.stories import write_reply
 from tests.support.workers import START, WorkerHarness, encode_event, running_worker
 
 GATEWAY = {"source": "/gateway/1"}
