@@ -89,7 +89,7 @@ def site(request: pytest.FixtureRequest, tmp_path: Path) -> Site:
     urls = Site(*[str(tmp_path / "archive.db")] * 3)
     if request.param == "postgresql":
         urls = request.getfixturevalue("shipped")
-        tables = "records, players, unreadable, state, alembic_version"
+        tables = "records, stories, players, unreadable, state, alembic_version"
         execute(urls.owner, sa.text(f"DROP TABLE IF EXISTS {tables}"))
         execute(urls.owner, sa.text("DROP FUNCTION IF EXISTS check_append, check_state"))
     with new_archive(urls.owner), archived(urls.writer, FOLD, replace(MESSAGE, body=b"p1")) as db:
