@@ -94,6 +94,7 @@ outputs:
       table_id: t1
       seat: null
       paused: false
+      opened_by: /engines/ring-3
       default_policy: adda52
       allowances: [{policy: adda52, seconds: 28, turn_time_factor: 0}]
       seats:

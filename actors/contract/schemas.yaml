@@ -51,6 +51,7 @@ output_attributes:
 output_subjects:
   turn: {type: string, pattern: $SEAT, description: "`<table_id>/<seat>`."}
   table.state: {type: string, description: "`<table_id>`."}
+  table.taken: {type: string, description: "`<table_id>`."}
   event.refused: {type: string, description: "The refused event's subject, if it was readable."}
 
 batch:

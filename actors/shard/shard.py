@@ -325,9 +325,11 @@ class Shard:
             table = self._store.register_table(event.table_id, arrival)
             table.state = replace(table.state, opening=opening.after(known))
             result.changed.append(event.table_id)
-            kept, lost = opening, known
+            kept = opening
+            lost = known
         else:
-            kept, lost = known, opening
+            kept = known
+            lost = opening
 
         if lost and lost.engine != kept.engine:
             notice = TableTaken(

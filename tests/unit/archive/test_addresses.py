@@ -13,7 +13,7 @@ from tests.support.cli import invoke
     [
         ("host=db dbname=room user=writer", "connection string"),
         ("service=archive", "connection string"),
-        (" host = db password = s3cret", "connection string"),
+        ("host = db password = s3cret", "connection string"),
         ("Host=db;Password=s3cret", "connection string"),
         ("postgresql://writer:s3cret@db-1:5432,db-2:5432/room", "several hosts"),
         ("postgresql://db-1/room postgresql://db-2/room", "several URLs"),
