@@ -177,13 +177,14 @@ def shows_service(outcome: Outcome, since: int, stop: int) -> bool:
     if outcome.date < running_since + _scale(REACTION_TIME, stop):
         return False
 
-    # A bot has no session, and acts without any gateway.
+    # A bot acts without any gateway. So does an engine that folds for a player who is sitting out.
     return bool(_find_gateways(outcome.before))
 
 
 def _find_gateways(seat: Seat) -> set[str]:
-    """Return the gateways through which a seat's player was last connected."""
-    return {session.source for session in current_sessions(seat.sessions, seat.player)}
+    """Return the gateways to which a seat's player is connected, or was until they failed."""
+    sessions = current_sessions(seat.sessions, seat.player)
+    return {item.source for item in sessions if item.is_open or item.cut_off_at is not None}
 
 
 def _scale(duration: int, stop: int) -> int:

@@ -223,6 +223,15 @@ def test_other_actions_do_not_end_the_hold(events: list[Any]) -> None:
     assert decided(driver) == decided(held_turn())
 
 
+@pytest.mark.parametrize("reason", [None, "left"])
+def test_action_for_a_player_who_had_gone_does_not_end_the_hold(reason: str | None) -> None:
+    data = {**OTHER_CONNECTED.data, "reason": reason}
+    gone = replace(OTHER_CONNECTED, name="player.disconnected", seconds=-8, data=data)
+    events = [OTHER_CONNECTED, gone, *other_turn(4, 7)]
+    driver = in_order(CONNECTED, STARTED, CRASH, gateway_back(), *events)
+    assert decided(driver) == decided(held_turn())
+
+
 def test_real_shutdown_after_lost_heartbeats_causes_a_hold() -> None:
     reset = TimedEvent("gateway.reset", 20, {"gateway": GATEWAY}, source=GATEWAY)
     started = TimedEvent("turn.started", 40, TURN)
