@@ -69,6 +69,8 @@ async def test_engine_that_opens_a_table_last_keeps_it(old, new, caplog, is_in_t
     assert not start_turn(old).act("fold")
     with pytest.raises(ClientClosedError, match="another engine"):
         await old.wait_for_table("t1")
+    with pytest.raises(ClientClosedError, match="another engine"):
+        await old.publish(TableClosed(table_id="t1"))
     await old.flush()
     table = await new.query("t1")
     assert not table.paused

@@ -42,6 +42,10 @@ for (const isInTurn of [true, false]) {
     await next.openTable(table_id);
     const turn = startTurn(next);
     await assert.rejects(run.wait(), { code: 'closed', message: /Another engine/ });
+    await assert.rejects(old.publish('table.closed', { table_id }), { code: 'closed', message: /Another engine/ });
+    await old.query(table_id);
+    const { seats } = await next.query(table_id);
+    assert.equal(seats[0]?.turn_id, turn.event.turn_id);
     assert.deepEqual([oldTurn.act('draw'), startTurn(old).act('draw'), turn.act('draw')], [false, false, true]);
     assert.ok(logged.some((line) => line.includes(`${next.source} has opened table`)));
   });
