@@ -156,11 +156,11 @@ def _print_shadow(shadow: ShadowReport) -> None:
         "PLAYER",
         "POT (BB)",
         "LAST CONTACT",
-        "CUT OFF (UTC)",
+        "TIMED OUT (UTC)",
         "BACK IN TIME",
         "WAIT",
     )
-    _print_table("Examples of players cut off, for `seatwarden explain --turn`", headers, examples)
+    _print_table("Examples of early timeouts, for `seatwarden explain --turn`", headers, examples)
     _print_table(
         "Timeouts by action", ("RESULT", "ENGINE", "POLICY", "RULE", "COUNT"), shadow.actions
     )

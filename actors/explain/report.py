@@ -124,11 +124,11 @@ def summarize(shadow: ShadowReport) -> Iterator[str]:
         yield f"Your own timers ended {_format_share(timeouts, turns)} shadow turns."
     if timeouts:
         yield (
-            f"{_format_share(cut_off, timeouts)} timeouts cut a player off early: the policy would"
+            f"{_format_share(cut_off, timeouts)} timeouts came early: the policy would"
             " have given them more time."
         )
     if cut_off:
-        yield f"{_format_share(shadow.back_in_time, cut_off)} players cut off came back in time."
+        yield f"{_format_share(shadow.back_in_time, cut_off)} such players came back in time."
     if shadow.pots:
         yield f"Their pots totalled {shadow.pots} big blinds; the largest was {shadow.largest_pot}."
     if timeouts:

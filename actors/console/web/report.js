@@ -45,7 +45,7 @@ const RETURNED = { label: "Returned in time", render: (row) => formatNumber(row.
 const RESULTS = {
   same_action: "Same action",
   other_action: "Another action",
-  cut_off: "Cut off early",
+  cut_off: "Early timeouts",
 };
 
 const form = byId("period");
@@ -141,7 +141,7 @@ function renderShadow(shadow) {
     { label: "Player", render: renderPlayerLink },
     { label: "Pot", render: (row) => (row.pot ? `${row.pot} BB` : NO_VALUE) },
     { label: "Last contact", render: (row) => formatPreciseTime(row.disconnected_at) },
-    { label: "Cut off", render: (row) => formatDateTime(row.cut_off_at) },
+    { label: "Timed out", render: (row) => formatDateTime(row.cut_off_at) },
     {
       label: "Back in time",
       render: (row) => (row.returned_at ? formatPreciseTime(row.returned_at) : "No"),
@@ -160,7 +160,7 @@ function renderShadow(shadow) {
   return [
     el("h2", {}, "Shadow mode"),
     el("div", { class: "outcome" }, renderNotice("info", headline, findings)),
-    renderSection("Examples of players cut off", shadow.examples, examples),
+    renderSection("Examples of early timeouts", shadow.examples, examples),
     renderSection("Timeouts by action", shadow.actions, columns),
   ];
 }

@@ -125,7 +125,7 @@ class Dataset:
         ]
         summary = [
             "Your own timers ended 81 (7%) of 1,200 shadow turns.",
-            "54 (67%) of 81 timeouts cut a player off early.",
+            "54 (67%) of 81 timeouts came early.",
         ]
         figures = 1200, 0, 81, 19, 8, 54, 31, "412.5", "96.5", 1_080_000, 28_000, 2
         shadow = ShadowReport(summary, *figures, examples, timeouts)

@@ -136,7 +136,7 @@ async def test_shadow_turn_is_marked_in_the_report_and_on_its_page(tab: Tab, roo
     await room.harness.advance(20)
     await room.archive()
     page = await tab.open("/report?since=2026-03-01T00:00")
-    await tab.expect_text("#report", "1 (100%) of 1 timeouts cut a player off")
+    await tab.expect_text("#report", "1 (100%) of 1 timeouts came early")
     await page.get_by_role("link", name="u1").click()
     await tab.expect_text(".outcome", "This was a shadow turn")
 
