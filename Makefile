@@ -134,11 +134,12 @@ readme: .venv/ready ## Play the turns in the README and explain.md again, and up
 diagrams: .venv/ready ## Regenerate the statechart diagrams
 	.venv/bin/seatwarden diagram --write
 
-schemas: .venv/ready ## Regenerate the JSON Schemas, AsyncAPI document, and policy key, settings, metrics and client references
+schemas: .venv/ready ## Regenerate the JSON Schemas, AsyncAPI document, and policy key, settings, command, metrics and client references
 	.venv/bin/seatwarden schema --write
 	.venv/bin/seatwarden policy keys > statecharts/policies/keys.md
 	.venv/bin/python -m tests.support.message_reference > deploy/docs/messages.md
 	.venv/bin/python -m tests.support.settings > deploy/docs/settings.md
+	.venv/bin/python -m tests.support.command_reference > deploy/docs/commands.md
 	.venv/bin/python -m tests.support.metrics > deploy/docs/metrics.md
 	.venv/bin/python -m tests.support.client_reference > deploy/clients/python/reference.md
 

@@ -13,7 +13,7 @@ import seatwarden_client
 from seatwarden_client import sync
 from statecharts.messages.errors import RefusalCode
 from statecharts.policies.rules import Action
-from tests.support import client_reference, message_reference
+from tests.support import client_reference, command_reference, message_reference
 from tests.support.settings import render_reference
 
 ROOT = Path(__file__).parents[2]
@@ -92,6 +92,11 @@ def test_settings_reference_is_current() -> None:
     assert (ROOT / "deploy/docs/settings.md").read_text("utf-8") == render_reference(), (
         "make schemas"
     )
+
+
+def test_command_reference_is_current():
+    page = (ROOT / "deploy/docs/commands.md").read_text("utf-8")
+    assert page == command_reference.render_reference(), "make schemas"
 
 
 def test_message_reference_is_current():
