@@ -32,6 +32,8 @@ from seatwarden_client import (
     _lag,
     _open_turn,
     _publisher,
+    _table,
+    _tables,
     _turns,
     client,
     engine,
@@ -133,9 +135,10 @@ def simulated_clients(loop: SimLoop, transports: Mapping[str, SimTransport]) -> 
         return PikaConnection(connection, f"amq.reply-{next(connections)}")
 
     with pytest.MonkeyPatch.context() as patch:
-        for module in (_choices, _countdown, _lag, _open_turn, _turns, client, engine, gateway):
+        turn_modules = _choices, _countdown, _lag, _open_turn, _table, _tables, _turns
+        for module in (*turn_modules, client, engine, gateway):
             patch.setattr(module, "monotonic", monotonic)
-        for module in (_countdown, _open_turn, _publisher):
+        for module in (_countdown, _open_turn, _publisher, _tables):
             patch.setattr(module, "datetime", VirtualDatetime)
         patch.setattr(_connection, "aio_pika", SimpleNamespace(connect=connect))
         patch.setattr(_connector, "random", random.Random(0))

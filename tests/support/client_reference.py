@@ -26,6 +26,7 @@ from seatwarden_client import (
 )
 
 OUTCOME = sys.modules[seatwarden_client.Outcome.__module__]
+HANDLES = sys.modules[seatwarden_client.Turn.__module__]
 HEADER = """\
 # Python client reference
 
@@ -40,7 +41,7 @@ BLOCKING_TYPES = "In this section, `Turn`, `TableRun` and `Session` mean the blo
 SECTIONS: dict[str, tuple[str, list[ModuleType]]] = {
     "Asynchronous clients": (
         "These belong to one event loop, and their callbacks must not block.",
-        [engine, OUTCOME, gateway, client],
+        [engine, HANDLES, OUTCOME, gateway, client],
     ),
     "Events to publish": (
         "Pass a turn to `Engine.start_turn`, and any other event to `Engine.publish`.",

@@ -2,7 +2,7 @@
 import { checkCall } from './validation.js';
 
 const MAX_BYTES_PER_SECOND = 16_384;
-const BURST_SECONDS = 4; // How many seconds' worth of bytes may arrive at once, as when an app resends its actions.
+const BURST_SECONDS = 2; // How many seconds' worth of bytes may arrive at once, as when an app resends its actions.
 
 export function limitFloods(http, io, options) {
   const { maxBytesPerSecond } = checkCall('limitFloods', {}, options);

@@ -170,7 +170,7 @@ test('watch drops a ws socket that floods, but not one that resends its actions 
   const [[socket]] = await Promise.all([once(server, 'connection'), once(player, 'open')]);
   gateway.watch('p1', socket).join('t1', 1);
 
-  for (let click = 0; click < 100; click++) player.send('x'.repeat(400));
+  for (let click = 0; click < 50; click++) player.send('x'.repeat(400));
   player.ping();
   await once(player, 'pong');
   for (let pong = 0; pong < 5000; pong++) player.pong(Buffer.alloc(100));

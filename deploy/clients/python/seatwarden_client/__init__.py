@@ -1,8 +1,9 @@
 """Publish events to seatwarden and consume its decisions."""
 
+from seatwarden_client._handles import TableRun, Turn
 from seatwarden_client._outcome import Outcome
 from seatwarden_client.client import Options
-from seatwarden_client.engine import Engine, TableRun, Turn
+from seatwarden_client.engine import Engine
 from seatwarden_client.errors import (
     AccessDeniedError,
     BufferFullError,

@@ -10,8 +10,11 @@ from time import monotonic
 from seatwarden_client._log import log
 
 MAX_BYTES_PER_SECOND = 16_384
-BURST_SECONDS = 4
-"""How many seconds' worth of bytes may arrive at once, as when an app resends its actions."""
+BURST_SECONDS = 2
+"""How many seconds' worth of bytes may arrive at once, as when an app resends its actions.
+
+With more, one player could freeze a gateway by sending a burst on many sockets together.
+"""
 MAX_UNSENT_BYTES = 2**20
 
 
@@ -51,7 +54,7 @@ class FloodLimit(asyncio.Protocol):
     `class Connection(FloodLimit, ServerConnection)` for the `websockets` package.
 
     Attributes:
-        max_bytes_per_second: The limit, which a subclass may change. A socket may send 4 seconds'
+        max_bytes_per_second: The limit, which a subclass may change. A socket may send 2 seconds'
             worth at once.
     """
 
