@@ -28,6 +28,8 @@ from tests.property.strategies import ADDA52_TIERS, KEY_VALUES, nest_keys
 from tests.support.policy_files import possible_rules, validate_text
 from tests.support.profiles import LONG
 
+OWN_POLICY_ONLY = {"if_uncovered": None}
+
 RANDOM_POLICIES = 1000
 PARTS = 8
 STRIDE = PARTS if LONG else 10 * PARTS
@@ -142,7 +144,10 @@ MULTIPLE_TURNS: list[Script] = [
 
 SCRIPTS = [
     *(
-        sorted([[0, "turn.started", turn], *presence], key=lambda event: float(event[0]))
+        sorted(
+            [[0, "turn.started", turn | OWN_POLICY_ONLY], *presence],
+            key=lambda event: float(event[0]),
+        )
         for turn, presence in itertools.product(TURNS, PRESENCE_SCRIPTS)
     ),
     *SPECIAL_TURNS,
