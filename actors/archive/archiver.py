@@ -19,7 +19,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import math
-from collections.abc import Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import suppress
 from functools import partial
 from itertools import pairwise
@@ -54,6 +54,8 @@ CLOCK_MARGIN = 3600 * SECOND
 """How much earlier than necessary a search by time starts, in case the broker's clock is behind."""
 STALL_SECONDS = 15.0
 """The archiver is not ready while a transaction has taken longer than this."""
+BACKFILL_BATCHES = 500
+"""How many batches of the backfill `catch_up` stores before it reads the stream again."""
 STOP_SECONDS = 5.0
 """How long a stopping archiver waits for a transaction in progress.
 
@@ -116,6 +118,7 @@ class Archiver:
         self._new_broker = new_broker
         self._ready = ready or asyncio.Event()
         self._covered_until = self._clock.now()
+        self._has_backlog = False
         self.problem: str | None = "starting"
 
         self.registry = CollectorRegistry()
@@ -159,6 +162,8 @@ class Archiver:
     async def catch_up(self, connection: Connection, progress: Progress | None = None) -> None:
         """Archive everything published so far. This publishes a marker to find the end.
 
+        It also completes the backfill that follows a migration (see `stories`).
+
         Args:
             connection: The broker connection.
             progress: Called after each batch with the numbers of messages done and in total.
@@ -168,6 +173,15 @@ class Archiver:
             StreamMissingError: If there is no audit stream.
             TransportError: If reading fails.
         """
+        await self._copy_to_end(connection, progress)
+        while self._has_backlog:
+            for _ in range(BACKFILL_BATCHES):
+                await self._in_thread(self._backfill)
+                if not self._has_backlog:
+                    return
+            await self._copy_to_end(connection, None)
+
+    async def _copy_to_end(self, connection: Connection, progress: Progress | None) -> None:
         while True:
             position = await self._in_thread(self._load)
             started = self._clock.now()
@@ -221,7 +235,7 @@ class Archiver:
             if position.stream_offset is None and self.problem == "starting":
                 self._succeed()
             while end is None or last is None or last < end:
-                batch = await next_batch()
+                batch = await self._backfill_during(next_batch())
                 if not batch:
                     is_unlocated = last is None and position.stream_offset is not None
                     if end is not None or is_unlocated:
@@ -247,6 +261,30 @@ class Archiver:
         # the reader. In that case, leave it to the next subscription.
         if end is not None or (last == resumed_at and not connection.lost.done()):
             await self._commit(position, [], {}, complete_at=started)
+
+    async def _backfill_during(self, read: Awaitable[list[Delivery]]) -> list[Delivery]:
+        """Return the stream's next messages, and use any wait for them for the backfill."""
+        if not self._has_backlog:
+            return await read
+        reading = asyncio.ensure_future(read)
+        try:
+            await asyncio.sleep(0)  # Messages that have already arrived come first.
+            while self._has_backlog and not reading.done():
+                await self._in_thread(self._backfill)
+            return await reading
+        finally:
+            reading.cancel()
+            await asyncio.gather(reading, return_exceptions=True)
+
+    def _backfill(self) -> None:
+        with self._archive.read() as db:
+            rows = stories.read_older(db)
+        if rows:
+            with self._archive.write() as db:
+                stories.add_older(db, rows)
+        else:
+            self._has_backlog = False
+            self._log.info("archive_backfill_complete")
 
     async def _locate(
         self, connection: Connection, position: _Position, end: int | None
@@ -327,6 +365,7 @@ class Archiver:
         self._archive.migrate()
         with self._archive.read() as db:
             position = _read_position(db)
+            self._has_backlog = stories.find_backlog(db) is not None
             for kind, total in self._totals.items():
                 count = db.scalar(sa.select(sa.func.count()).where(records.c.kind == kind))
                 total.set(count or 0)

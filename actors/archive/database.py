@@ -168,7 +168,7 @@ class Archive:
             settings = config.Config(attributes={"connection": connection})
             settings.set_main_option("script_location", "actors.archive:migrations")
             command.upgrade(settings, "head")
-            stories.fill(connection)
+            stories.add_older(connection, stories.read_older(connection))
             # Grant the archiver its write access table by table. The roles get SELECT through
             # PostgreSQL's default privileges, but those cannot differ from table to table.
             if not self.path and connection.scalar(sa.select(sa.func.to_regrole(WRITER_ROLE))):

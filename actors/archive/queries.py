@@ -15,9 +15,10 @@ from typing import Any, Concatenate, NamedTuple, ParamSpec, TypeVar
 
 import sqlalchemy as sa
 
-from actors.archive.database import skipped_records
+from actors.archive.database import ArchiveError, skipped_records
 from actors.archive.records import MALFORMED, Row, invalid_record, load_records, skip
 from actors.archive.schema import Kind, players, records, state, stories
+from actors.archive.stories import KINDS, find_backlog
 from actors.archive.turns import check_explainable, load_turns
 from actors.contract.audit import GapData, PolicyRecord, TimelineRecord
 from actors.explain.ending import ACKNOWLEDGED, NOTABLE_DELAY
@@ -280,11 +281,27 @@ def find_turns(
     return Page(_load_combined(db, [rows[cursor] for cursor in page]), next_cursor)
 
 
+def require_stories(db: sa.Connection, since: int | None) -> None:
+    """Raise `ArchiveError` if the backfill has yet to reach a record from this time or later."""
+    backlog = find_backlog(db)
+    if backlog is None:
+        return
+    is_unread = records.c.kind.in_(KINDS) & (records.c.seq + 0 <= backlog.seq)
+    if db.scalar(sa.select(sa.exists().where(is_unread, records.c.time >= (since or 0)))):
+        raise ArchiveError(
+            "archive_upgrading",
+            "the archiver is still reading old turns after an upgrade, and has gone back to about"
+            f" {to_rfc3339(backlog.time)}; choose a period that starts later, or keep"
+            " `seatwarden archive run` running and try again",
+        )
+
+
 @_repeat_after_skips
 def find_losses(
     db: sa.Connection, turns: TurnFilter, limit: int, before: Cursor | None = None
 ) -> Page:
     """Like `find_turns`, for the turns that a player lost while the operator was at fault."""
+    require_stories(db, turns.since)
     found: list[TimelineRecord] = []
     while True:
         wanted = limit - len(found)

@@ -16,6 +16,7 @@ from actors.archive.queries import (
     Condition,
     TurnFilter,
     coverage,
+    require_stories,
     turn_time,
 )
 from actors.archive.schema import Kind, players, records, stories
@@ -122,7 +123,11 @@ def build_report(
         since: The start of the range, in microseconds since the Unix epoch.
         until: The exclusive end of the range.
         top: The number of players and of example turns to list.
+
+    Raises:
+        ArchiveError: If the backfill that follows a migration has not yet covered the range.
     """
+    require_stories(db, since)
     selection = TurnFilter(since=since, until=until)
     period = _Period(db, selection.turn_conditions())
     late_reports = _Period(db, selection.dated_conditions(_REPORTED_TURN_TIME, _DAY))

@@ -12,7 +12,7 @@ A turn may not have stood, because it was played again. The record of that *repl
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import Any
 
 import sqlalchemy as sa
@@ -20,6 +20,7 @@ import sqlalchemy as sa
 from actors.archive.chain import look_up
 from actors.archive.records import MALFORMED, Row, invalid_record, load_records, skip
 from actors.archive.schema import Kind, records, stories, turn_key
+from actors.archive.stories import find_backlog
 from actors.contract.audit import (
     ComparisonData,
     ComparisonSummary,
@@ -46,6 +47,11 @@ _OTHER_COLUMNS = [column for column in records.c if column is not records.c.turn
 _REPLAYING_KEY = (
     sa.select(records.c.turn_key).where(records.c.seq == stories.c.seq).scalar_subquery()
 )
+_MAX_LATER_RECORDS = 32
+"""How many of a seat's later records in a hand are searched for replays during the backfill.
+
+An engine that reuses its hand ids could otherwise make each lookup read years of records.
+"""
 
 
 def load_turns(
@@ -61,7 +67,8 @@ def load_turns(
         turn impossible to explain, is skipped.
     """
     turns = _load_combined(db, keys)
-    replaying = _load_replays(db, keys)
+    loaded = (turn["data"] for by_start in turns.values() for turn in by_start.values())
+    replaying = _load_replays(db, keys, _find_unlinked(db, loaded))
     if replaying:
         for by_start in turns.values():
             for turn in by_start.values():
@@ -70,9 +77,33 @@ def load_turns(
     return turns
 
 
-def _load_replays(db: sa.Connection, keys: Collection[str]) -> list[TurnData]:
-    """Return the turns that name one of these turns, or one of their replays, oldest first."""
-    found: set[str] = set()
+def _find_unlinked(db: sa.Connection, turns: Iterable[TurnData]) -> set[str]:
+    """Return the keys of possible replays of these turns that the backfill has not reached."""
+    backlog = find_backlog(db)
+    if backlog is None:
+        return set()
+    column = records.c
+    keys: set[str] = set()
+    for turn in turns:
+        started_at = from_rfc3339(turn["started_at"])
+        later = sa.select(column.turn_key).where(
+            column.hand_id == turn["hand_id"],
+            column.kind == Kind.TURN,
+            column.time > started_at,
+            column.started_at > started_at,
+            column.seat == turn["seat"],
+            # The two expressions keep the database from choosing another index than the hand's.
+            sa.func.coalesce(column.table_id, "") == turn["table_id"],
+            column.seq + 0 <= backlog.seq,
+        )
+        keys.update(db.scalars(later.order_by(column.time).limit(_MAX_LATER_RECORDS)))
+    return keys
+
+
+def _load_replays(db: sa.Connection, keys: Collection[str], unlinked: set[str]) -> list[TurnData]:
+    """Return `unlinked`, and the turns that name these turns or their replays, oldest first."""
+    found = set(unlinked)
+    keys = {*keys, *unlinked}
     while keys:
         links = look_up(db, keys, stories.c.replay_of, _REPLAYING_KEY)
         keys = {key for _, key in links if key} - found

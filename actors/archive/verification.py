@@ -124,7 +124,7 @@ def check_records(
         VerificationError: For the first record that is altered, invalid or missing.
     """
     head = start
-    filled = stories.last_filled(db)
+    filled = range(stories.first_filled(db), stories.last_filled(db) + 1)
     find_limit = lru_cache(_CACHED_PLAYERS)(partial(_find_player_limit, db))
     with chain.scan_batches(db, records.c.seq > start.seq, records.c.seq <= last) as batches:
         for batch in batches:
@@ -134,7 +134,7 @@ def check_records(
             for row in batch:
                 head = _follow(head, row)
                 story_row = story_rows.get(head.seq)
-                has_story = row["kind"] in stories.KINDS and head.seq <= filled
+                has_story = row["kind"] in stories.KINDS and head.seq in filled
                 if head.seq > checked or has_story or story_row:
                     refs = _check_body(row, story_row, has_story=has_story)
                 else:

@@ -46,7 +46,9 @@ async def query(archive: Archive | None, read: Callable[[sa.Connection], _T]) ->
     try:
         return await start_thread(run)
     except ArchiveError as error:
-        raise ApiError(503, "archive-unavailable", str(error), "Check the database.") from error
+        is_upgrading = error.code == "archive_upgrading"
+        advice = "Choose a later period." if is_upgrading else "Check the database."
+        raise ApiError(503, "archive-unavailable", str(error), advice) from error
     except MALFORMED as error:
         detail = f"a record cannot be read ({type(error).__name__})"
         raise ApiError(500, "unreadable-record", detail, "Upgrade the console.") from error

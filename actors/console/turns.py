@@ -310,8 +310,8 @@ def _describe_ending(story: Story) -> Json:
         description["action"] = decision.action
         description["card"] = ending.card or decision.card
         description["at"] = story.time
-        if story.stands or is_pending:
-            description["rule"] = decision.rule
+    if decision and (story.stands or is_pending):
+        description["rule"] = decision.rule
     if story.replay:
         description |= {"how": "played_again", "action": None, "rule": None}
     return description

@@ -31,7 +31,7 @@ from actors.explain.record import (
 from statecharts.admission import Admission
 from statecharts.base.states import Signal, State, Trigger
 from statecharts.base.time import SECOND
-from statecharts.policies.rules import is_name_of
+from statecharts.policies.rules import Action, is_name_of
 
 ACKNOWLEDGED = ("decision", "player", "engine", "fallback")
 """The values of `Ending.by` for which the engine has reported an action."""
@@ -43,6 +43,7 @@ NOTABLE_DELAY = SECOND
 For example, if the engine applies a decision less than this long after the deadline, the
 explanation gives the deadline as the time of the action.
 """
+_KNOWN_ACTIONS = (*Action, "bet", "call", "raise")
 _CLOSINGS = {item.id for item in Admission if item.signal in {Signal.CLOSE, Signal.START}}
 
 
@@ -122,6 +123,18 @@ class Ending(NamedTuple):
         if self.decision is None or self.how is not How.APPLIED:
             return False
         return elapsed(self.decision.deadline, self.at) >= NOTABLE_DELAY
+
+    @property
+    def follows_decision(self) -> bool:
+        """Whether the engine reported applying the decision, and named no other action or card.
+
+        An engine may have its own names, such as "F". Such a name does not contradict the report.
+        """
+        if self.by != "decision" or self.decision is None or self.is_shadow or self.has_other_card:
+            return False
+        if self.how is How.APPLIED:
+            return True
+        return not any(is_name_of(self.action or "", known) for known in _KNOWN_ACTIONS)
 
     @property
     def has_other_card(self) -> bool:

@@ -128,8 +128,7 @@ class Story(Timeline, frozen=True, dict=True):
     @property
     def stands(self) -> bool:
         """Whether the engine applied the decision as it was made, and no replay has undone that."""
-        ending = self.ending
-        return ending.how is How.APPLIED and not ending.has_other_card and not self.replay
+        return self.ending.follows_decision and not self.replay
 
     @property
     def is_outdated(self) -> bool:

@@ -119,6 +119,10 @@ def test_fold_that_release_1_1_remembered_is_kept():
         ([cancel(24)], 0, 0),
         ([act(23.1, FIRST, "check", "decision")], 0, 0),
         ([act(23.1, FIRST, "call")], 0, 0),
+        ([act(23.1, FIRST, "ACTION_RAISE", "decision")], 0, 0),
+        ([act(23.1, FIRST, "F", "decision")], 1, 0),
+        ([act(23.1, FIRST, "muck", "decision")], 1, 0),
+        ([act(23.1, FIRST, "timeout_fold")], 1, 0),
         ([CONFIRMED, start(40, "again"), CALLED], 0, 0),
     ],
 )

@@ -1,4 +1,4 @@
-"""Add the table `stories`, which `Archive.migrate` then fills."""
+"""Add the table `stories`, which the archiver then fills."""
 
 import sqlalchemy as sa
 from alembic import op
