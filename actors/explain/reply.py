@@ -532,9 +532,8 @@ def _describe_cancellation(story: Story) -> Iterator[str]:
     # Say only what the game reported. An engine may have completed the turn, and then lost its last
     # events.
     if story.was_restarted:
-        time = _format_time(ending.at)
-        yield f"The game was restarted on our side, and cancelled this turn at {time}."
-    elif ending.by == Trigger.TURN_CANCELLED:
+        yield "The game was restarted on our side."
+    if ending.by == Trigger.TURN_CANCELLED:
         yield f"The game reported this turn as cancelled at {_format_time(ending.at)}."
     elif ending.by == Trigger.TURN_STARTED:
         # If `open_table` gets no reply, the engine's new turn arrives before its cancellation.

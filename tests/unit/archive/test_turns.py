@@ -167,11 +167,11 @@ def test_a_late_disconnect_has_the_fields_that_readers_need(field: str) -> None:
 
 @pytest.mark.parametrize(
     "change",
-    [stories.update().values(stands=0), stories.delete().where(stories.c.seq < 4)],
+    [stories.update().values(stands=0), stories.delete().where(stories.c.seq == 4)],
     ids=["edited", "deleted"],
 )
 def test_a_changed_story_fails_even_a_check_from_a_saved_head(archive_url: str, change) -> None:
-    store(archive_url, DECISION, DECIDED, CLOSED)
+    store(archive_url, DECISION, DECIDED, CLOSED, {**CLOSED, "id": "copy"})
     with Archive(archive_url, writable=True) as archive, archive.write() as db:
         head = verify(db)
         db.execute(change)

@@ -93,10 +93,17 @@ def test_same_engines_next_turn_is_no_repeat(tmp_path):
     assert look_up(tmp_path, start(0), act(5, FIRST, "call"), again, CALLED) == {}
 
 
-@pytest.mark.parametrize("later", [[], [start(40, "again"), CALLED]])
-def test_turn_that_a_restart_cancelled_has_a_reply(tmp_path, later):
-    reply = look_up(tmp_path, start(0), cancel(9), *later)[FIRST]["reply"]
+def test_turn_that_a_restart_cancelled_has_a_reply(tmp_path):
+    reply = look_up(tmp_path, start(0), cancel(9), start(40, "again"), CALLED)[FIRST]["reply"]
     assert "restarted on our side, and cancelled this turn" in reply
+
+
+@pytest.mark.parametrize("closing", [cancel(9), start(9, "next", contributed=150)])
+def test_restart_without_a_replay_is_not_said_to_have_undone_the_turn(tmp_path, closing):
+    # The first engine may have saved a call, and crashed before its report reached the broker.
+    reply = look_up(tmp_path, start(0), closing)[FIRST]["reply"]
+    assert "restarted on our side" in reply
+    assert "cancelled this turn" not in reply
 
 
 def test_fold_that_release_1_1_remembered_is_kept():
