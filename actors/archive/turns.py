@@ -67,7 +67,9 @@ def load_turns(
         turn impossible to explain, is skipped.
     """
     turns = _load_combined(db, keys)
-    loaded = (turn["data"] for by_start in turns.values() for turn in by_start.values())
+    loaded = [turn["data"] for by_start in turns.values() for turn in by_start.values()]
+    if not loaded:
+        return turns
     replaying = _load_replays(db, keys, _find_unlinked(db, loaded))
     if replaying:
         for by_start in turns.values():

@@ -29,7 +29,7 @@ LATER = START + 900 * SECOND
 
 @pytest.fixture
 def archive(archive_url, monkeypatch):
-    """An archive of release 1.1, whose migration has read only the last turn's record."""
+    """Provide an archive of release 1.1, whose migration has read only one record."""
     monkeypatch.setattr(stories, "BATCH_SIZE", 1)
     restore("1.1.0", archive_url)
     with Archive(archive_url, writable=True) as opened:

@@ -129,7 +129,7 @@ def test_fold_that_release_1_1_remembered_is_kept():
         ([act(23.1, FIRST, "ACTION_RAISE", "decision")], 0, 0),
         ([act(23.1, FIRST, "F", "decision")], 1, 0),
         ([act(23.1, FIRST, "muck", "decision")], 1, 0),
-        ([act(23.1, FIRST, "timeout_fold")], 1, 0),
+        ([act(23.1, FIRST, "timeout_fold", "decision")], 1, 0),
         ([CONFIRMED, start(40, "again"), CALLED], 0, 0),
     ],
 )

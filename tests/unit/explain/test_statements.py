@@ -384,7 +384,7 @@ def test_reply_states_a_cancellation_after_the_decision() -> None:
     assert "the engine cancelled the turn" in page["text"]
     assert page["reply"].endswith(
         "we have no record that the game applied it."
-        " The game was restarted on our side, and cancelled this turn at 20:16:10."
+        " The game was restarted on our side. The game reported this turn as cancelled at 20:16:10."
     )
 
 
@@ -395,7 +395,8 @@ def test_reply_states_that_a_new_turn_closed_the_decided_one() -> None:
     driver.finish()
     records = [each for each in driver.records if each["data"]["turn_id"] == TURN["turn_id"]]
     assert describe_record(combine(records)["data"])["reply"].endswith(
-        "The game was restarted on our side, and cancelled this turn at 20:16:10."
+        "The game was restarted on our side."
+        " The game closed this turn at 20:16:10, when it started another turn at your seat."
     )
 
 
