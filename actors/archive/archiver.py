@@ -176,8 +176,7 @@ class Archiver:
         await self._copy_to_end(connection, progress)
         while self._has_backlog:
             for _ in range(BACKFILL_BATCHES):
-                await self._in_thread(self._backfill)
-                if not self._has_backlog:
+                if not await self._in_thread(self._backfill):
                     return
             await self._copy_to_end(connection, None)
 
@@ -276,7 +275,8 @@ class Archiver:
             reading.cancel()
             await asyncio.gather(reading, return_exceptions=True)
 
-    def _backfill(self) -> None:
+    def _backfill(self) -> bool:
+        """Store the backfill's next batch, and return whether there was one."""
         with self._archive.read() as db:
             rows = stories.read_older(db)
         if rows:
@@ -285,6 +285,7 @@ class Archiver:
         else:
             self._has_backlog = False
             self._log.info("archive_backfill_complete")
+        return bool(rows)
 
     async def _locate(
         self, connection: Connection, position: _Position, end: int | None
