@@ -43,7 +43,7 @@ NOTABLE_DELAY = SECOND
 For example, if the engine applies a decision less than this long after the deadline, the
 explanation gives the deadline as the time of the action.
 """
-_KNOWN_ACTIONS = (*Action, "bet", "call", "raise")
+_KNOWN_ACTIONS = (*Action, "bet", "call", "raise", "sit_out")
 _CLOSINGS = {item.id for item in Admission if item.signal in {Signal.CLOSE, Signal.START}}
 
 
