@@ -28,8 +28,6 @@ from tests.property.strategies import ADDA52_TIERS, KEY_VALUES, nest_keys
 from tests.support.policy_files import possible_rules, validate_text
 from tests.support.profiles import LONG
 
-OWN_POLICY_ONLY = {"if_uncovered": None}
-
 RANDOM_POLICIES = 1000
 PARTS = 8
 STRIDE = PARTS if LONG else 10 * PARTS
@@ -144,10 +142,7 @@ MULTIPLE_TURNS: list[Script] = [
 
 SCRIPTS = [
     *(
-        sorted(
-            [[0, "turn.started", turn | OWN_POLICY_ONLY], *presence],
-            key=lambda event: float(event[0]),
-        )
+        sorted([[0, "turn.started", turn], *presence], key=lambda event: float(event[0]))
         for turn, presence in itertools.product(TURNS, PRESENCE_SCRIPTS)
     ),
     *SPECIAL_TURNS,
@@ -158,10 +153,18 @@ SCRIPT_SPACING_SECONDS = 1000
 
 def _events(numbers: Iterable[int]) -> Script:
     return [
-        [SCRIPT_SPACING_SECONDS * number + seconds, name, _relocate(data, number)]
+        [
+            SCRIPT_SPACING_SECONDS * number + seconds,
+            name,
+            _relocate(_own_policy_only(name, data), number),
+        ]
         for number in numbers
         for seconds, name, data in SCRIPTS[number]
     ]
+
+
+def _own_policy_only(name: str, data: Keys) -> Keys:
+    return {**data, "if_uncovered": None} if name == "turn.started" else data
 
 
 def _relocate(data: Keys, number: int) -> Keys:
