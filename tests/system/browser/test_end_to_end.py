@@ -197,7 +197,7 @@ async def check_without_a_broker(tab: Tab, settings: dict[str, str]) -> None:
         await page.wait_for_url("**/turn")
         await expect(page.locator("header a:visible")).to_have_count(3)
         await page.get_by_role("link", name="Report").click()
-        await tab.expect_stat("Automatic actions", str(len(TABLES)))
+        await tab.expect_stat("Not confirmed", str(len(TABLES)))  # No engine has applied them.
         await tab.check_layout("report-archive-only")
         await page.get_by_role("link", name=PLAYER).first.click()
         await tab.expect_text("#results", f"{len(TABLES)} turns found")

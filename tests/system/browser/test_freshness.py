@@ -102,7 +102,7 @@ async def test_fold_that_is_played_again_is_marked_in_the_list(tab: Tab, room: R
     await room.harness.start_turn("u2", connected=True)
     await room.act("player", "call", "u2")
     await room.archive()
-    outcome = "Played again: the fold did not stand"
+    outcome = "Played again: this turn did not stand"
     await expect(page.locator("td[data-label=Outcome]")).to_have_text(outcome)
     await tab.check_layout("replay-latest")
     await tab.open("/turn?q=p1")

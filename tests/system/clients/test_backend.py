@@ -15,7 +15,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from actors.broker.node import Installation
-from seatwarden_client import Engine, TablePaused
+from seatwarden_client import Engine, TablePaused, TableResumed
 from seatwarden_client.testing import Seatwarden
 from tests.support.cli import invoke
 from tests.support.clients import CLIENTS, EXAMPLE_OUTPUT, PYTHON_EXAMPLES, run
@@ -143,15 +143,18 @@ async def test_returning_player_is_sent_the_open_turn(seatwarden: Seatwarden) ->
             assert (await second.next("end")).endswith("call player")
 
 
-async def test_inherited_pause_is_ended(seatwarden: Seatwarden) -> None:
-    async with Engine(seatwarden.amqp_url) as earlier:
-        await earlier.publish(TablePaused(table_id="t1"))
-    async with (
-        asyncio.timeout(60),
-        running("threads", seatwarden.amqp_url) as ports,
-        seated(min(ports.values()), "t1") as bot,
-    ):
-        assert (await bot.next("end")).endswith("fold decision")
+async def test_inherited_pause_lasts_until_it_is_ended(seatwarden: Seatwarden) -> None:
+    async with Engine(seatwarden.amqp_url) as staff:
+        await staff.publish(TablePaused(table_id="t1"))
+        async with (
+            asyncio.timeout(60),
+            running("threads", seatwarden.amqp_url) as ports,
+            seated(min(ports.values()), "t1") as bot,
+        ):
+            await bot.next("turn")
+            assert (await staff.query("t1")).paused
+            staff.publish(TableResumed(table_id="t1"))
+            assert (await bot.next("end")).endswith("fold decision")
 
 
 async def test_endless_line_ends_the_connection(seatwarden: Seatwarden) -> None:

@@ -119,7 +119,7 @@ def systemctl_log(checkout: Checkout) -> Path:
 
 def migrate_as_in_upgrade(checkout: Checkout) -> int:
     """Run the `archive migrate` line of the upgrade with systemd, and return its status."""
-    (block,) = (each for each in COMMANDS if "pip wheel" in each)
+    (block,) = (each for each in COMMANDS if "pip wheel" in each and "archive migrate" in each)
     (line,) = (each for each in block.splitlines() if "archive migrate" in each)
     return checkout.run(line)
 

@@ -10,7 +10,7 @@ import sys
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from itertools import cycle
-from typing import Annotated
+from typing import Annotated, Any
 from uuid import uuid4
 
 import uvicorn
@@ -135,10 +135,14 @@ class Server(uvicorn.Server):
     async def main_loop(self) -> None:
         """Serve until a signal arrives, and then close the engine and the gateway."""
         await super().main_loop()
-        try:
+        with suppress(UnsavedActionsError):
             await engine.close()
-        finally:
-            await gateway.close()
+        await gateway.close()
+
+    async def shutdown(self, sockets: list[Any] | None = None) -> None:
+        """Close the sockets, and then fail if the engine has given up a table's loop."""
+        await super().shutdown(sockets)
+        await engine.close()  # Each call raises the same error.
 
 
 if __name__ == "__main__":

@@ -22,11 +22,12 @@ async def stop_on_signal() -> None:
         twisted_loop.add_signal_handler(number, stopping.set)
     await stopping.wait()
     try:
-        await engine.close()
-    except UnsavedActionsError:  # The client has logged the actions. Exit with a failure.
-        reactor.addSystemEventTrigger("after", "shutdown", os._exit, 1)
-    finally:
+        try:
+            await engine.close()
+        except UnsavedActionsError:  # The client has logged the actions. Exit with a failure.
+            reactor.addSystemEventTrigger("after", "shutdown", os._exit, 1)
         await gateway.close()
+    finally:
         reactor.stop()
 
 
