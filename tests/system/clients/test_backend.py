@@ -151,7 +151,6 @@ async def test_inherited_pause_lasts_until_it_is_ended(seatwarden: Seatwarden) -
             running("threads", seatwarden.amqp_url) as ports,
             seated(min(ports.values()), "t1") as bot,
         ):
-            await bot.next("turn")
             assert (await staff.query("t1")).paused
             staff.publish(TableResumed(table_id="t1"))
             assert (await bot.next("end")).endswith("fold decision")
