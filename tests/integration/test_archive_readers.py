@@ -23,6 +23,7 @@ from actors.archive import chain, database, retention
 from actors.archive.database import Archive
 from actors.archive.records import to_record
 from actors.archive.schema import records
+from actors.archive.stories import fill
 from actors.cli import spool
 from actors.cli.app import build_app
 from statecharts.base.time import to_rfc3339
@@ -86,6 +87,8 @@ def archive(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Archive
     events = [*driver.records, *(output.cloudevent() for output in driver.outputs)]
     with new_archive(tmp_path / "archive.db") as opened:
         append(opened, POLICY, *map(turn, range(10, 20)), *filter(None, map(to_record, events)))
+        with opened.write() as db:
+            fill(db)  # As the archiver does.
         yield opened
 
 
