@@ -15,6 +15,7 @@ import uvloop
 
 from actors.archive.database import Archive, ArchiveError
 from actors.archive.schema import state
+from actors.archive.stories import fill
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.streams import subscribe
 from actors.broker.transport import (
@@ -126,6 +127,8 @@ def database(postgres: Postgres) -> Iterator[tuple[CuttingProxy, str]]:
     url = postgres.create_database()
     with new_archive(url) as archive:
         append(archive, POLICY, turn(10))
+        with archive.write() as db:
+            fill(db)  # As the archiver does.
     with CuttingProxy(postgres.port) as proxy:
         yield proxy, proxy.redirect(url)
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from actors.archive import chain
+from actors.archive import chain, stories
 from actors.archive.records import to_record
 from tests.support.archiver import new_archive
 from tests.support.service import ROOT
@@ -40,6 +40,7 @@ def archive(tmp_path_factory: pytest.TempPathFactory) -> str:
     assert record
     with new_archive(path) as opened, opened.write() as db:
         chain.append(db, [record])
+        stories.fill(db)
     return path
 
 
