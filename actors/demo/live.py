@@ -30,7 +30,7 @@ from actors.demo.engine import Decision, Engine
 from actors.demo.events import Heartbeats, InputEvent, event_name
 from actors.policy import simulate
 from actors.shard.shard import Shard
-from actors.worker.options import Options
+from actors.worker.options import COMMIT_INTERVAL_SECONDS, Options
 from actors.worker.tasks import sleep_unless_stopped
 from actors.worker.telemetry.logs import create_logger
 from actors.worker.worker import Worker
@@ -48,8 +48,17 @@ LATE_PUBLISH_MS = 200
 Smaller delays cannot change a decision, because events are scheduled away from deadlines.
 """
 _MAX_STEP = SECOND // 10
-OPTIONS = Options(all_changes=True, outage_threshold_seconds=3600, max_clock_lag=600, shards=1)
+OPTIONS = Options(
+    all_changes=True,
+    commit_interval_seconds=COMMIT_INTERVAL_SECONDS,
+    outage_threshold_seconds=3600,
+    max_clock_lag=600,
+    shards=1,
+)
 """The options of the worker that runs in the demo's process.
+
+The commit interval is that of `seatwarden run`. Without it, the worker would commit after almost
+every event, and commits would take a quarter of the time of a long replay.
 
 The outage threshold is so high that the worker detects no outage. The demo has no real outages,
 because `ScaledClock` pauses whenever the process does.
