@@ -159,9 +159,12 @@ def _render_class(cls: type) -> Iterator[str]:
     if issubclass(cls, events.InputEvent) and hasattr(cls, "name"):
         kind = f", with `kind: '{cls.kind}'`" if hasattr(cls, "kind") else ""
         yield f"In Node.js and on the wire, it is `{cls.name}`{kind}."
+    methods: dict[str, Function] = {}
     for function in functions:
-        if _is_public(function.name):
-            yield from _render_function(f"{_title(cls)}.{function.name}", function)
+        methods.setdefault(function.name, function)  # An override hides its base's method.
+    for name, function in methods.items():
+        if _is_public(name):
+            yield from _render_function(f"{_title(cls)}.{name}", function)
 
 
 def _fields(cls: type) -> list[str]:
