@@ -13,7 +13,7 @@ from actors.worker.live_stream import LiveStream
 from actors.worker.options import Options
 from actors.worker.publisher import OutputPublisher
 from actors.worker.replies import ReplyPublisher
-from actors.worker.storm import Storm
+from actors.worker.storm import DeferredReports, Storm
 from actors.worker.telemetry.metrics import Metrics
 from statecharts.policies.policy import Policies
 
@@ -40,6 +40,7 @@ class WorkerContext:
     replies: ReplyPublisher
     heartbeat_stream: LiveStream
     storm: Storm
+    reports: DeferredReports
     poison_lock: asyncio.Lock = field(default_factory=asyncio.Lock)
     """Held while a shard processes suspected poison messages."""
     releasing: set[int] = field(default_factory=set)

@@ -7,7 +7,7 @@ last decisions would wait behind that work.
 A tick *overflows* if it has more turns to decide than fit into one commit. That starts a *storm*.
 During a storm, the outboxes send only urgent messages. A shard without an overdue deadline *gives
 way*, which means that it waits before each batch. The order of events within a shard does not
-change.
+change. The decisions' log lines and metrics wait for the storm's end, in `DeferredReports`.
 
 Every wait has a limit, so that nothing starves:
 
@@ -21,6 +21,8 @@ Times are in microseconds since the epoch.
 """
 
 import asyncio
+from collections import deque
+from collections.abc import Callable
 
 from actors.broker.clock import Clock
 from actors.shard.store import DeadlineQueue
@@ -36,6 +38,18 @@ MAX_WAIT = 500 * MILLISECOND
 """How long a batch may give way. A longer wait would make queries time out and pauses late."""
 CALM = MAX_DURATION
 """The time without an overflow that separates two storms."""
+MAX_DEFERRED_REPORTS = 10_000
+"""The most reports that may wait. Each further report makes the worker write the oldest."""
+REPORT_INTERVAL = 10 * MILLISECOND
+REPORTS_PER_INTERVAL = 32
+"""How many deferred reports are written together.
+
+The worker drops log lines rather than wait long for their reader (see `telemetry.standard_error`).
+If 2,500 lines were written at once, a reader that takes 1 MB a second would lose most of them.
+"""
+
+Report = Callable[[], None]
+"""Writes one decision's log line and metrics."""
 
 
 class Storm:
@@ -83,3 +97,44 @@ class Storm:
             if not started <= self._clock.now() < limit:  # The clock may have been set back.
                 return
             await self._clock.wait(asyncio.Event(), min(until, limit))
+
+
+class DeferredReports:
+    """The reports of all a worker's shards that wait for a storm's end. They outlive a lease."""
+
+    def __init__(self, clock: Clock, storm: Storm) -> None:
+        self._clock = clock
+        self._storm = storm
+        self._waiting: deque[Report] = deque()
+        self._has_waiting = asyncio.Event()
+
+    def add(self, report: Report) -> None:
+        """Write a report now, unless there is a storm or earlier reports are still waiting."""
+        if not self._waiting and self._storm.until is None:
+            report()
+            return
+        self._waiting.append(report)
+        self._has_waiting.set()
+        if len(self._waiting) > MAX_DEFERRED_REPORTS:
+            self._write(1)
+
+    async def run(self) -> None:
+        """Write the waiting reports gradually while there is no storm, until cancelled."""
+        while True:
+            await self._has_waiting.wait()
+            until = self._storm.until
+            if until is None:
+                self._write(REPORTS_PER_INTERVAL)
+                until = self._clock.now() + REPORT_INTERVAL
+            await self._clock.wait(asyncio.Event(), until)
+
+    def flush(self) -> None:
+        """Write all waiting reports at once."""
+        self._write(len(self._waiting))
+
+    def _write(self, limit: int) -> None:
+        for _ in range(min(limit, len(self._waiting))):
+            report = self._waiting.popleft()
+            report()
+        if not self._waiting:
+            self._has_waiting.clear()

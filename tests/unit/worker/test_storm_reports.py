@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Iterator
+from itertools import pairwise
 
 import pytest
 from structlog.testing import capture_logs
@@ -91,3 +92,28 @@ async def test_decisions_are_reported_if_the_worker_stops(
     await harness.advance(1)
     await stopping
     assert_reported_once(harness, log)
+
+
+async def test_many_decisions_are_not_logged_in_one_burst(log: list[EventDict]) -> None:
+    """A burst would fill the log's pipe, and `standard_error` would drop the rest."""
+    turns = [f"u{number:03}" for number in range(200)]
+    async with running_worker() as harness:
+        await decide_together(harness, turns)
+        totals = [len(logged_turns(log))]
+        for _ in range(200):
+            await harness.advance(0.01)
+            totals.append(len(logged_turns(log)))
+        assert max(after - before for before, after in pairwise(totals)) <= 32
+        assert logged_turns(log) == turns
+
+
+async def test_waiting_reports_are_bounded(
+    monkeypatch: pytest.MonkeyPatch, log: list[EventDict]
+) -> None:
+    monkeypatch.setattr(processor, "MAX_DEADLINES", 2)
+    monkeypatch.setattr(storm, "MAX_DEFERRED_REPORTS", 2)
+    async with running_worker() as harness:
+        await decide_together(harness, TURNS)
+        assert logged_turns(log) == TURNS[:3]
+        await harness.advance(1)
+        assert_reported_once(harness, log)
