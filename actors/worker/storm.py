@@ -5,9 +5,10 @@ its own turns would fill both with its countdowns and the engine's replies, and 
 last decisions would wait behind that work.
 
 A tick *overflows* if it has more turns to decide than fit into one commit. That starts a *storm*.
-During a storm, the outboxes send only urgent messages. A shard without an overdue deadline *gives
-way*, which means that it waits before each batch. The order of events within a shard does not
-change. The decisions' log lines and metrics wait for the storm's end, in `DeferredReports`.
+During a storm, the outboxes send only urgent messages and batches of changes. A shard without an
+overdue deadline *gives way*, which means that it waits before each batch. The order of events
+within a shard does not change. The decisions' log lines and metrics wait for the storm's end, in
+`DeferredReports`.
 
 Every wait has a limit, so that nothing starves:
 

@@ -5,7 +5,7 @@ it. A batch counts as a copy of its first change. Until it is confirmed, a shard
 therefore republishes all its changes. Who has asked is not journaled either: the next owner sends
 single messages until the engine's next `turn.started`, or the gateway's next heartbeat.
 
-A batch is urgent, and would overtake its recipient's earlier single messages. An older deadline
+A batch would overtake its recipient's earlier single messages (see `lanes`). An older deadline
 would then arrive last. So a recipient gets no batch until those messages are confirmed.
 """
 

@@ -4,8 +4,9 @@ A message is added to a lane by `put`, is *in flight* once `take` has returned i
 `settle`. If the broker rejects the message, it waits in `failed` until `retry_failed` is called.
 
 Messages are sent in commit order, with a limited number in flight. An *urgent* message, which is a
-decision, a batch of changes or a rerouted event, may overtake the others, so that single countdowns
-cannot delay it. No other kind of message overtakes an urgent message's first attempt.
+decision or a rerouted event, may overtake the others, so that countdowns cannot delay a decision.
+A batch of changes ranks next, so that the single copies for observers cannot delay it. No message
+overtakes the first attempt of one that ranks higher.
 """
 
 import asyncio
@@ -17,10 +18,10 @@ from itertools import chain
 from operator import attrgetter
 
 from actors.broker.transport import Message
-from actors.worker.outbox.routing import REFUSAL_LANES, is_urgent
+from actors.worker.outbox.routing import REFUSAL_LANES, is_change_batch, is_urgent
 
 URGENT_WINDOW = 128
-"""The most urgent messages in flight per lane."""
+"""The most urgent messages in flight per lane, and also the most batches of changes."""
 MAX_WINDOW = 16
 """The most other messages in flight. They compete with ticks and commits for the event loop."""
 REFUSAL_WINDOW = 2
@@ -59,10 +60,15 @@ class _SendQueue:
     def __len__(self) -> int:
         return len(self.waiting) + len(self.in_flight)
 
-    def take(self, before: float = math.inf) -> list[Copy]:
+    @property
+    def next_number(self) -> float:
+        """The number of the first waiting message, or infinity if there is none."""
+        return self.waiting[0].number if self.waiting else math.inf
+
+    def take(self, before: float = math.inf, max_window: float = math.inf) -> list[Copy]:
         """Return the waiting messages with numbers below `before` that fit into the window."""
         taken = []
-        while self.waiting and len(self.in_flight) < self._window:
+        while self.waiting and len(self.in_flight) < min(self._window, max_window):
             if self.waiting[0].number >= before:
                 break
             copy = self.waiting.popleft()
@@ -92,9 +98,10 @@ class Lane:
         self.tasks: set[asyncio.Task[None]] = set()
         """The tasks that wait for the confirms of the messages in flight."""
         self._urgent = _SendQueue(URGENT_WINDOW)
+        self._batches = _SendQueue(URGENT_WINDOW)
         self._others = _SendQueue(REFUSAL_WINDOW if name in REFUSAL_LANES else MAX_WINDOW)
         self._retries = _SendQueue(MAX_WINDOW)
-        self._queues = (self._urgent, self._others, self._retries)
+        self._queues = (self._urgent, self._batches, self._others, self._retries)
 
     def __len__(self) -> int:
         return len(self.failed) + sum(len(queue) for queue in self._queues)
@@ -107,12 +114,14 @@ class Lane:
     @property
     def has_first_attempts(self) -> bool:
         """Whether any message is waiting for its first attempt, or for the answer to it."""
-        return bool(self._urgent or self._others)
+        return bool(self._urgent or self._batches or self._others)
 
     def put(self, copy: Copy) -> None:
         """Queue a message for its first attempt."""
         if is_urgent(copy.message):
             self._urgent.waiting.append(copy)
+        elif is_change_batch(copy.message):
+            self._batches.waiting.append(copy)
         else:
             self._others.waiting.append(copy)
 
@@ -120,12 +129,17 @@ class Lane:
         """Return the messages to publish next, in order, and count them as in flight.
 
         Retries are returned even with `only_urgent`. They may be decisions, and if they waited, the
-        lane would seem to have stalled.
+        lane would seem to have stalled. So are batches of changes, or countdowns would go blank.
         """
         copies = self._urgent.take()
-        if not only_urgent:
-            next_urgent = self._urgent.waiting[0].number if self._urgent.waiting else math.inf
-            copies += self._others.take(before=next_urgent)
+        next_urgent = self._urgent.next_number
+        if only_urgent:
+            # With 20 gateways, each commit of a storm has one message of decisions and 21 batches.
+            # A channel sends in order, so later decisions would wait for every batch in flight.
+            copies += self._batches.take(before=next_urgent, max_window=MAX_WINDOW)
+        else:
+            copies += self._batches.take(before=next_urgent)
+            copies += self._others.take(before=min(next_urgent, self._batches.next_number))
         copies += self._retries.take()
         return sorted(copies, key=attrgetter("number"))
 
@@ -141,7 +155,7 @@ class Lane:
 
     def first_attempts_in_flight(self) -> Iterator[Copy]:
         """Return the messages that have been sent once and are not answered yet."""
-        return chain(self._urgent.in_flight, self._others.in_flight)
+        return chain(self._urgent.in_flight, self._batches.in_flight, self._others.in_flight)
 
     def sent(self) -> Iterator[Copy]:
         """Yield the messages that have been sent at least once."""
@@ -152,7 +166,8 @@ class Lane:
 
     def clear(self) -> list[Copy]:
         """Stop waiting for confirms, and remove and return all messages in order."""
-        copies = [*self.sent(), *self._urgent.waiting, *self._others.waiting]
+        waiting = chain(self._urgent.waiting, self._batches.waiting, self._others.waiting)
+        copies = [*self.sent(), *waiting]
         for task in self.tasks:
             task.cancel()
         for queue in self._queues:

@@ -69,7 +69,7 @@ class Outbox:
         log: The logger.
         metrics: The worker's metrics.
         clock: The worker's clock.
-        storm: The worker's storm, during which only urgent messages are sent.
+        storm: The worker's storm, during which only urgent messages and batches are sent.
         changes: Packs the committed `seat.changed` messages into batches.
     """
 

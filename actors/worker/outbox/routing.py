@@ -76,9 +76,12 @@ def is_decision(message: Message) -> bool:
     return message.exchange == DECISIONS and message.routing_key.startswith(_DECISION_KEY_PREFIX)
 
 
+def is_change_batch(message: Message) -> bool:
+    """Return whether a message holds a batch of `seat.changed` events."""
+    return message.exchange == DECISIONS and message.routing_key.startswith(BATCH_KEY_PREFIX)
+
+
 def is_urgent(message: Message) -> bool:
-    """Return whether a message may overtake others in its lane."""
-    # A rerouted action must reach its shard before the turn's deadline. A batch of changes must not
-    # wait behind the single copies for observers.
-    is_batch = message.routing_key.startswith(BATCH_KEY_PREFIX)
-    return is_decision(message) or is_batch or message.exchange in EVENT_EXCHANGES
+    """Return whether a message may overtake all others in its lane."""
+    # A rerouted action must reach its shard before the turn's deadline.
+    return is_decision(message) or message.exchange in EVENT_EXCHANGES

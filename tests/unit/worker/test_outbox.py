@@ -23,6 +23,7 @@ from tests.support.workers import START
 DECISION = Message(DECISIONS, "decision.made.t1", json.dumps({"time": to_rfc3339(0)}).encode())
 REROUTED = Message(ENGINE_EVENTS, "55", b"{}")
 COUNTDOWN = Message(DECISIONS, "seat.changed.t1", b"{}")
+BATCH = Message(DECISIONS, "seat.changes.%.%.%", b"[{}]", bcc=("gateway.a",))
 RECORD = Message("", AUDIT, b"")
 REFUSAL = [Message(DECISIONS, "event.refused.t1", b"{}"), Message(DEAD_LETTER_EXCHANGE, "", b"1")]
 
@@ -89,6 +90,33 @@ async def test_other_messages_wait_for_another_shards_storm(slow: SlowBroker) ->
     assert await slow.commit([]) == [COUNTDOWN, RECORD]
 
 
+async def test_decision_does_not_wait_for_batches_of_changes(slow: SlowBroker) -> None:
+    assert len(await slow.commit(2 * URGENT_WINDOW * [BATCH])) == URGENT_WINDOW
+    assert await slow.commit([DECISION]) == [DECISION]
+
+
+async def test_storm_lets_few_batches_into_the_channel_ahead_of_its_decisions(
+    slow: SlowBroker,
+) -> None:
+    """Each commit of a storm has a batch for each gateway, and a channel sends in order."""
+    slow.storm.record_decisions(START, has_more=True)
+    published = []
+    for _ in range(10):
+        published += await slow.commit([DECISION, *20 * [BATCH]])
+    assert published.count(DECISION) == 10
+    assert published.count(BATCH) == MAX_WINDOW
+
+    slow.confirming.set()
+    for _ in range(10):
+        published += await slow.commit([])
+    assert published.count(BATCH) == 200
+
+
+async def test_single_change_does_not_overtake_a_batch(slow: SlowBroker) -> None:
+    await slow.commit(URGENT_WINDOW * [BATCH])
+    assert await slow.commit([BATCH, COUNTDOWN]) == []
+
+
 async def test_storm_holds_nothing_back_from_a_lease_that_waits(slow: SlowBroker) -> None:
     slow.storm.record_decisions(START, has_more=True)
     slow.confirming.set()
@@ -115,7 +143,7 @@ async def test_refusals_hold_up_nothing_and_are_bounded(slow: SlowBroker) -> Non
 
 async def test_no_output_overtakes_a_decision(slow: SlowBroker) -> None:
     await slow.commit(URGENT_WINDOW * [DECISION])
-    assert await slow.commit([DECISION, COUNTDOWN, RECORD]) == [RECORD]
+    assert await slow.commit([DECISION, BATCH, COUNTDOWN, RECORD]) == [RECORD]
 
 
 async def test_stuck_decisions_do_not_stop_the_shard(slow: SlowBroker) -> None:
