@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import json
 import re
 from pathlib import Path
 
 import pytest
 
+from actors.contract.messages import OUTPUTS
 from actors.worker.health import SHUTDOWN_SECONDS
+from actors.worker.outbox.changes import BATCH_KEY_PREFIX
 from actors.worker.worker import STOP_SECONDS
 from tests.system.deployment.broker import generate_passwords
 from tests.system.deployment.files import (
@@ -287,3 +290,11 @@ def test_grafana_provisioning_matches_compose() -> None:
     (provider,) = read("grafana/provisioning/dashboards/seatwarden.yaml")["providers"]
     targets = [volume.split(":")[1] for volume in compose()["services"]["grafana"]["volumes"]]
     assert provider["options"]["path"] in targets
+
+
+def test_reader_gets_every_output_but_no_batch_of_changes() -> None:
+    """Batches repeat the single changes, and would push decisions out of the limited queue."""
+    bindings = json.loads((DEPLOY / "rabbitmq/definitions.json").read_text())["bindings"]
+    keys = {each["routing_key"] for each in bindings if each["destination"] == "reader.decisions"}
+    assert keys == {f"{name}.#" for name in OUTPUTS}
+    assert not any(BATCH_KEY_PREFIX.startswith(key.removesuffix("#")) for key in keys)
