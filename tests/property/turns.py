@@ -158,6 +158,8 @@ class Truth:
     """When the closing reached the service."""
     is_applied: bool = False
     """Whether the engine applied the decision, under a name that shows it."""
+    stands: bool = False
+    """Whether the engine reported applying the decision, under a name that does not deny it."""
     started: int = 0
     late_changes: list[tuple[str, int]] = field(default_factory=list)
     """The moves that changed the player's presence between the decision and the closing."""
@@ -376,6 +378,7 @@ class Table:
         script, truth, time = self.script, self.truth, time or self.now
         by = "engine" if script.is_shadow and by != "player" else by
         is_decided = by == "decision" and action == (truth.decision or {})["action"]
+        truth.stands = is_decided or (by == "decision" and script.names == "opaque")
         truth.is_applied = is_decided and script.names != "opaque"
         truth.closing, truth.reported = (by, script.name(action), time), self.now
         truth.ended = truth.ended or self.now

@@ -241,7 +241,9 @@ class _TableGenerator:
         """Start a gateway that keeps serving, after the others have died. That ends any hold."""
         data = {"ttl_seconds": 600}
         at = HORIZON + 20
-        self._emit(at, "gateway.heartbeat", "-", data, source=REPLACEMENT, key=BROADCAST_KEY)
+        self._emit(
+            at, "gateway.heartbeat", "-", data, source=REPLACEMENT, key=BROADCAST_KEY, is_valid=True
+        )
 
     def generate_expiry(self, ends_at: float) -> None:
         """Start a disconnected player's turn that ends at a given time."""
@@ -355,7 +357,7 @@ class _TableGenerator:
 
     def _emit(
         self, at: float, name: str, subject: str, data: dict[str, Any],
-        *, source: str = "/engine", key: str | None = None,
+        *, source: str = "/engine", key: str | None = None, is_valid: bool = False,
     ) -> None:  # fmt: skip
         rng = self._rng
         at = max(0.0, at)
@@ -366,7 +368,7 @@ class _TableGenerator:
             "subject": subject, "data": data,
         }  # fmt: skip
         event |= _trace(event["id"])
-        roll = rng.random()
+        roll = 1 if is_valid else rng.random()
         if roll < 0.01:
             event["type"] = "seatwarden.unknown.type.v1"
         elif roll < 0.02:
