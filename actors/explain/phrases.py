@@ -111,7 +111,7 @@ def describe_stop(entry: CutOff) -> str:
 
 
 def describe_hold(hold: Hold) -> str:
-    """State from when no gateway was serving, and why."""
+    """State when a hold began, and why. The last gateway was lost some seconds earlier."""
     cause = _HOLD_CAUSES.get(hold.cause, hold.cause)
     return f"no gateway was serving from {format_time_of_day(hold.start)}, because {cause}"
 

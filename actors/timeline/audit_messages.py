@@ -21,7 +21,7 @@ from actors.broker.transport import Message
 from actors.contract.audit import PolicyRecord, TurnData
 from actors.timeline.recorder import AuditRecord
 from statecharts.messages.batches import load_all
-from statecharts.messages.outputs import SOURCE
+from statecharts.messages.outputs import SOURCE, TableTaken
 from statecharts.policies.policy import Policy
 
 KIND = "seatwarden.records"
@@ -29,6 +29,8 @@ KIND = "seatwarden.records"
 POLICY_TYPE: Final = "seatwarden.policy.v1"
 MAX_BYTES = 4 << 20
 """The limit on a message's uncompressed size."""
+_UNAUDITED_KEY_PREFIX = f"{TableTaken.name}."
+"""This output concerns no turn. An archiver would report it as a record of an unknown type."""
 
 
 def collect(outgoing: Iterable[Message], records: Iterable[AuditRecord]) -> list[Any]:
@@ -38,7 +40,8 @@ def collect(outgoing: Iterable[Message], records: Iterable[AuditRecord]) -> list
     # an engine's queue is missing.
     events = []
     for message in outgoing:
-        if message.exchange == DECISIONS:
+        is_audited = not message.routing_key.startswith(_UNAUDITED_KEY_PREFIX)
+        if message.exchange == DECISIONS and is_audited:
             events += load_all(message.body)
     events += [record.as_json() for record in records]
     return events

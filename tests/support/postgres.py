@@ -52,7 +52,7 @@ class Postgres:
             server = cls(programs, Path(directory))
             server._initialize()
             try:
-                server.start()
+                server._start_on_a_free_port()
                 yield server
             finally:
                 server.stop()
@@ -86,6 +86,18 @@ class Postgres:
             assert self._process.leader.poll() is None, log.read_text()
             assert time.monotonic() < deadline, log.read_text()
             time.sleep(0.05)
+
+    def _start_on_a_free_port(self) -> None:
+        """Start the server. Another test's server can take the port after it has been drawn."""
+        while True:
+            try:
+                return self.start()
+            except AssertionError as error:
+                if "Address already in use" not in str(error):
+                    raise
+            self.stop()
+            (self._directory / "log").unlink()
+            (self.port,) = free_ports(1)
 
     def stop(self) -> None:
         """Stop without a checkpoint, so that the next start is a crash recovery."""
