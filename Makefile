@@ -8,14 +8,13 @@ export PATH := $(CACHE)/node/bin:$(PATH)
 
 # Each pytest worker runs its own RabbitMQ node. Many tests mostly wait, so three suit two cores.
 JOBS ?= 3
-PYTHON = 3.14
 PARALLEL := --numprocesses $(JOBS) --dist worksteal
 PYTEST := .venv/bin/pytest $(PARALLEL)
 INSTALL := .venv/bin/uv pip install --quiet --python .venv
-COMPILE := .venv/bin/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes \
+COMPILE := .venv/bin/uv pip compile --quiet --universal --python-version 3.15 --generate-hashes \
 	--no-emit-index-url --custom-compile-command "make lock"
 
-.PHONY: help demo dev reference test extended properties explore test-all test-python test-oldest clients deployment alerts browser chaos sim fuzz bench lint audit lock readme diagrams schemas clean
+.PHONY: help demo dev reference test extended properties explore test-all clients deployment alerts browser chaos sim fuzz bench lint audit lock readme diagrams schemas clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-11s %s\n", $$1, $$2 }' Makefile
@@ -53,31 +52,13 @@ explore: .venv/ready ## Run the property tests on new examples (EXAMPLES=n each)
 
 # Chaos tests run separately: on an overloaded machine a slow worker looks like a failed one.
 # RabbitMQ 3.10 repeats only what depends on the broker's version, in the short form.
-test-all: .venv/bench/ready ## Run every test on RabbitMQ 4.2 and Python 3.11 and 3.14, and the broker tests on 3.10
+test-all: .venv/bench/ready ## Run every test on RabbitMQ 4.2, and the broker tests on 3.10
 	@tests/setup.sh rabbitmq-4.2 rabbitmq-3.10 postgresql browser node go namespaces tools
 	SEATWARDEN_TEST_RABBITMQ=4.2 SEATWARDEN_TEST_LONG=1 $(PYTEST) --ignore tests/system/chaos
 	SEATWARDEN_TEST_RABBITMQ=4.2 SEATWARDEN_TEST_LONG=1 $(PYTEST) tests/system/chaos
 	SEATWARDEN_TEST_RABBITMQ=3.10 $(PYTEST) -m broker tests/integration tests/system/deployment
 	SEATWARDEN_TEST_RABBITMQ=3.10 $(PYTEST) tests/system/chaos \
 		-k "not (test_archiver or test_host_loss or 2000)"
-	SEATWARDEN_TEST_RABBITMQ=4.2 $(MAKE) test-oldest
-	for version in 3.11 3.14; do [ -d .venv/lib/python$$version ] || \
-		SEATWARDEN_TEST_RABBITMQ=4.2 $(MAKE) test-python PYTHON=$$version || exit; done
-
-test-python: OTHER = .venv/python-$(PYTHON)/bin/pytest $(PARALLEL)
-test-python: .venv/python-$(PYTHON)/ready ## Test the service and the client on another Python (PYTHON=3.14)
-	@tests/setup.sh rabbitmq postgresql browser node go tools
-	$(OTHER) --ignore tests/system/chaos $(ARGS)
-	$(OTHER) tests/system/chaos -m smoke
-
-# The service needs newer versions, so it runs from .venv, and the tests that import it are left out.
-# So are those of the FastAPI recipe, because FastAPI would bring a newer pydantic.
-test-oldest: .venv/oldest/ready ## Test the Python client with the oldest dependencies that it allows
-	@tests/setup.sh rabbitmq
-	PYTHONPATH="$(CURDIR)/deploy/clients/python" .venv/oldest/bin/pytest $(PARALLEL) -m "not slow" \
-		-o seatwarden_command=.venv/bin/seatwarden tests/integration/clients tests/unit/client \
-		$(patsubst %,--ignore-glob='*/test_%.py',arguments contract contributions fixture package tutorial) \
-		-k "not fastapi_recipe" $(ARGS)
 
 clients: .venv/ready ## Test the Node.js client, the contract, the examples and the reference backend
 	@tests/setup.sh rabbitmq node go
@@ -171,19 +152,4 @@ clean: ## Remove the virtual environment and caches
 	@echo "Installing Celery and Dramatiq"
 	@.venv/bin/python -m venv --clear --without-pip $(@D)
 	@.venv/bin/uv pip install --quiet --python $(@D) --require-hashes -r tests/bench/requirements.lock
-	@touch $@
-
-.venv/oldest/ready: .venv/ready deploy/clients/python/pyproject.toml
-	@.venv/bin/python -m venv --clear --without-pip $(@D)
-	@.venv/bin/uv pip install --quiet --python $(@D) --only-binary :all: --resolution lowest-direct \
-		-r deploy/clients/python/pyproject.toml
-	@.venv/bin/uv pip install --quiet --python $(@D) -c requirements.lock eventlet gevent hypothesis \
-		msgspec 'psycopg[binary]' pytest pytest-asyncio pytest-xdist PyYAML uvloop websockets
-	@touch $@
-
-.venv/python-%/ready: .venv/ready
-	@CI=true tests/setup.sh python-$*
-	@PATH="$(CACHE)/python-$*/bin:$$PATH" python$* -m venv --clear $(@D)
-	@.venv/bin/uv pip install --quiet --python $(@D) --require-hashes -r requirements.lock
-	@.venv/bin/uv pip install --quiet --python $(@D) --no-deps --no-build-isolation --editable .
 	@touch $@

@@ -4,15 +4,15 @@ set -eu
 cd "$(dirname "$0")/.."
 
 python=
-for name in python3.11 python3 python3.12 python3.13 python3.14; do
+for name in python3.15 python3; do
     # Run it, because a name on PATH may be a shim with no interpreter behind it.
-    if "$name" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then
+    if "$name" -c 'import sys; sys.exit(sys.version_info < (3, 15))' 2>/dev/null; then
         python=$name
         break
     fi
 done
 if [ -z "$python" ]; then
-    echo "seatwarden needs Python 3.11 or newer, as python3.11 or python3 on the PATH" >&2
+    echo "seatwarden needs Python 3.15 or newer, as python3.15 or python3 on the PATH" >&2
     exit 1
 fi
 

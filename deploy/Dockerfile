@@ -1,7 +1,7 @@
 # syntax=docker/dockerfile:1
 # The image for workers, the archiver, the console and operator commands. From the repository root:
 #   docker build -f deploy/Dockerfile -t seatwarden:local .
-ARG PYTHON=python:3.14-slim-bookworm
+ARG PYTHON=python:3.15-slim-bookworm
 
 # Python dependencies come only from lock files, and their hashes are verified.
 FROM ${PYTHON} AS wheel

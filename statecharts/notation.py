@@ -1,7 +1,5 @@
 """The elements in which `statecharts.chart` is written. The machine and the diagrams read them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import KW_ONLY, dataclass
 from functools import cached_property

@@ -7,14 +7,13 @@
 #   rabbitmq-4.2    from conda-forge with micromamba, into SEATWARDEN_TEST_CACHE; needs no root
 #   rabbitmq-3.10   Debian 12's package
 #   postgresql      Debian's package for root, otherwise from conda-forge
-#   python-3.14     that version of Python, or any other, from conda-forge
 #   browser         Chromium, Graphviz and a font with Arial's metrics
-#   node            Node.js and npm
+#   node            Node.js and npm, from conda-forge
 #   go              Go and Go's AMQP library
 #   namespaces      iproute2 and nftables, for the tests that root can run in network namespaces
 #   promtool        Prometheus's checker, for the alert rules
 #   sqlite          SQLite's shell, for the guide's backup
-#   tools           Graphviz, Node.js, promtool, sqlite3 and systemd-analyze
+#   tools           Graphviz, promtool, sqlite3 and systemd-analyze
 #
 # Debian packages are installed only for root. A component that cannot be installed is reported and
 # its tests are skipped; with CI=true it is an error.
@@ -36,9 +35,8 @@ has_font() {
     has fc-match && fc-match --format '%{family}' Arial | grep -qE 'Arial|Liberation Sans|Arimo'
 }
 
-# The client needs zlib.crc32, which Debian 12's Node.js lacks.
 has_node() {
-    has npm && node -e 'process.exit(zlib.crc32 ? 0 : 1)'
+    has npm && node -e 'process.exit(parseInt(process.versions.node) >= 26 ? 0 : 1)'
 }
 
 # has_rabbitmq [VERSION]
@@ -145,13 +143,6 @@ for component; do
             { [ "$(id -u)" != 0 ] && conda_install postgresql postgresql; } ||
             missing PostgreSQL "install the package postgresql"
         ;;
-    python-*)
-        version=${component#python-}
-        # Run it, because a name on PATH may be a shim with no interpreter behind it.
-        PATH=$cache/$component/bin:$PATH "python$version" -c 'import ensurepip' 2>/dev/null ||
-            conda_install "$component" "python=$version" ||
-            missing "Python $version" "install it, or install micromamba and run this again"
-        ;;
     browser)
         require chromium chromium
         require dot graphviz
@@ -159,8 +150,8 @@ for component; do
             missing "A font with Arial's metrics" "install the package fonts-liberation"
         ;;
     node)
-        has_node || conda_install node nodejs=22 || { apt_install npm && has_node; } ||
-            missing "Node.js 20.15 or later" "install it, or install micromamba and run this again"
+        has_node || conda_install node nodejs=26 ||
+            missing "Node.js 26 or later" "install it, or install micromamba and run this again"
         ;;
     go)
         require go golang-go
@@ -181,7 +172,6 @@ for component; do
         ;;
     tools)
         require dot graphviz
-        require npm npm
         require sqlite3 sqlite3
         [ "$(uname)" != Linux ] || require systemd-analyze systemd
         require_promtool

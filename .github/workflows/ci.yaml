@@ -18,7 +18,7 @@ jobs:
     timeout-minutes: 90
     # tests/setup.sh installs Debian's packages, for which it must be root.
     container:
-      image: python:3.11-bookworm
+      image: python:3.15-bookworm
       # Tests wait for killed servers to disappear, so process 1 must reap them.
       options: --init --shm-size 1g
     steps:

@@ -2,15 +2,12 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from typing import TypeVar
 
 from actors.broker.streams import StreamMissingError
 from actors.broker.transport import Connection, ConnectionLostError, Transport, TransportError
 from actors.worker.journal import JournalError
 from actors.worker.layout import LayoutError
 from actors.worker.readiness import WorkerAbortedError
-
-T = TypeVar("T")
 
 BROKER_ERRORS = (TransportError, LayoutError, JournalError, StreamMissingError, WorkerAbortedError)
 """Expected failures, whose messages are written for the operator."""
@@ -22,7 +19,7 @@ class BrokerBlockedError(TransportError):
     """The broker has a memory or disk alarm."""
 
 
-async def unless_blocked(connection: Connection, operation: Awaitable[T]) -> T:
+async def unless_blocked[T](connection: Connection, operation: Awaitable[T]) -> T:
     """Await an operation, but give up if the broker keeps blocking the connection.
 
     RabbitMQ blocks publishers during a memory or disk alarm. The operation would otherwise hang for
@@ -50,7 +47,7 @@ async def unless_blocked(connection: Connection, operation: Awaitable[T]) -> T:
         task.cancel()
 
 
-async def with_connection(
+async def with_connection[T](
     transport: Transport, operation: Callable[[Connection], Awaitable[T]]
 ) -> T:
     """Run an operation on a new connection, then close the connection.

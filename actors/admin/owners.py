@@ -82,5 +82,5 @@ async def _read_status(connection: Connection, layout: Layout, shard: int) -> Sh
         return status._replace(error="journal missing")
     except UnavailableError:
         return status._replace(error="journal unavailable")
-    except (SnapshotError, KeyError, TypeError):
+    except SnapshotError, KeyError, TypeError:
         return status._replace(error="journal unreadable")

@@ -470,7 +470,7 @@ async def observe(connection: Connection, context: CheckContext) -> Traffic | No
     async for record in audit.select({_REFUSAL, late_reports.DISCONNECT_TYPE, timeline.TYPE}):
         try:
             traffic.add_record(record)
-        except (AttributeError, LookupError, TypeError, ValueError):
+        except AttributeError, LookupError, TypeError, ValueError:
             traffic.unreadable += 1
     for state in states:
         traffic.add_shard(state)

@@ -14,8 +14,6 @@ Readers show that period to explain why a turn was not found. Records of gaps an
 messages are together called *notices*.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import math
@@ -23,7 +21,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from contextlib import suppress
 from functools import partial
 from itertools import pairwise
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import pydantic_core
 import sqlalchemy as sa
@@ -44,8 +42,6 @@ from actors.broker.transport import Connection, Delivery, StreamPosition, Transp
 from actors.contract.audit import GapData, UnreadableRecord
 from actors.timeline import audit_messages
 from statecharts.base.time import SECOND, from_rfc3339, to_datetime, to_rfc3339
-
-T = TypeVar("T")
 
 QUIET_SECONDS = 5.0
 """After this long without a message, the archiver assumes that it has reached the stream's end."""
@@ -339,7 +335,7 @@ class Archiver:
         self._succeed()
         return position
 
-    async def _in_thread(self, function: Callable[[], T]) -> T:
+    async def _in_thread[T](self, function: Callable[[], T]) -> T:
         """Call the database in a thread.
 
         If the task is cancelled, wait up to `STOP_SECONDS` for the call, so that its database

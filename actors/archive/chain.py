@@ -9,8 +9,6 @@ outside the chain, maps it back to the id. Erasing a player deletes their row in
 and leaves the existing records unchanged.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

@@ -1,7 +1,5 @@
 """Connections and transactions for the archive, on SQLite or PostgreSQL."""
 
-from __future__ import annotations
-
 import asyncio
 import fcntl
 import logging
@@ -14,14 +12,13 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
-from typing import Self, TypeVar
+from typing import Self
 
 import sqlalchemy as sa
+lazy from alembic import command, config
 
 from actors.archive import stories
 from actors.archive.schema import REVISION, metadata
-
-T = TypeVar("T")
 
 TIMEOUT_SECONDS = 10
 """How long to wait for a connection or for the write lock."""
@@ -162,8 +159,6 @@ class Archive:
         """
         if self._revision() == REVISION:
             return
-        from alembic import command, config  # noqa: PLC0415 - slow import
-
         with _MIGRATION_LOCK, self.write() as connection:
             settings = config.Config(attributes={"connection": connection})
             settings.set_main_option("script_location", "actors.archive:migrations")
@@ -237,7 +232,7 @@ def skipped_records(db: sa.Connection) -> dict[int, str]:
     return skipped
 
 
-def start_thread(function: Callable[[], T]) -> asyncio.Future[T]:
+def start_thread[T](function: Callable[[], T]) -> asyncio.Future[T]:
     """Call the database in a daemon thread. Cancelling the result abandons the call.
 
     The thread is not an executor's, because Python waits for those at exit. A frozen database

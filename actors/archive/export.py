@@ -1,7 +1,5 @@
 """Export archive records as JSON Lines or CSV."""
 
-from __future__ import annotations
-
 import codecs
 import csv
 import json

@@ -5,13 +5,11 @@ A record that is altered or invalid is *skipped*: it is left out of the result, 
 show the warnings from `records.describe_skipped`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
 from functools import wraps
 from itertools import permutations
-from typing import Any, Concatenate, NamedTuple, ParamSpec, TypeVar
+from typing import Any, Concatenate, NamedTuple
 
 import sqlalchemy as sa
 
@@ -27,9 +25,6 @@ from actors.explain.story import PublishedDecision, read_story
 from statecharts.base.formatting import escape_unprintable
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 Condition = sa.ColumnElement[bool]
 _ID_FIELDS = ("turn", "hand", "player", "table")
@@ -241,7 +236,7 @@ class Coverage(NamedTuple):
         )
 
 
-def _repeat_after_skips(
+def _repeat_after_skips[**P, T](
     lookup: Callable[Concatenate[sa.Connection, P], T],
 ) -> Callable[Concatenate[sa.Connection, P], T]:
     """Decorate a lookup so that it runs again whenever it has skipped more records.

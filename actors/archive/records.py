@@ -6,8 +6,6 @@ writer of a record also computes its hash. So readers and `verify` derive the co
 body, and compare them with the stored ones.
 """
 
-from __future__ import annotations
-
 import hashlib
 import zlib
 from collections.abc import Iterable, Mapping

@@ -1,7 +1,5 @@
 """Compute the figures of the operator's report, which `actors.explain.report` defines."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace

@@ -9,8 +9,6 @@ contain the player's id. The records themselves contain only a reference to that
 so no hash changes.
 """
 
-from __future__ import annotations
-
 import json
 import time
 import uuid

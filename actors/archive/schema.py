@@ -3,8 +3,6 @@
 A change here needs a revision in `migrations/versions`, and a new `REVISION`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import StrEnum
 from typing import Any

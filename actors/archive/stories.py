@@ -99,6 +99,6 @@ def _read_row(seq: int, kind: str, body: bytes) -> dict[str, Any]:
     try:
         data = pydantic_core.from_json(decompress(body))["data"]
         return derive_row(seq, kind, data, read_story(data) if kind == Kind.TURN else None)
-    except (zlib.error, ArithmeticError, LookupError, TypeError, ValueError):
+    except zlib.error, ArithmeticError, LookupError, TypeError, ValueError:
         # A damaged record must not stop the archiver or a migration. `verify` reports it.
         return {**_EMPTY_ROW, "seq": seq}

@@ -9,8 +9,6 @@ A turn may not have stood, because it was played again. The record of that *repl
 (see `actors.timeline.replays`), and the turn's timeline gets a summary of the replay.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from typing import Any

@@ -5,8 +5,6 @@ returns the chain's *head*, which is the last record's number and hash, and the 
 elsewhere. A later check that finds the saved head in the chain can detect such a rewrite.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from functools import lru_cache, partial

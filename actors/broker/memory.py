@@ -5,8 +5,6 @@ and deliveries cross a `Pipe` in each direction, so that, as on a network, none 
 once. The tests extend these classes to inject faults.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections import deque
@@ -15,7 +13,7 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
 from functools import partial
 from itertools import count, takewhile
-from typing import Any, TypeVar
+from typing import Any
 
 from actors.broker.clock import Clock, SystemClock
 from actors.broker.content_modes import to_structured
@@ -34,8 +32,6 @@ from actors.broker.transport import (
     TopologyConflictError,
     TransportError,
 )
-
-T = TypeVar("T")
 
 _WILDCARDS = {"*": r"\.[^.]*", "#": r"(\.[^.]*)*"}
 """What a binding's wildcards match, in a routing key with a dot before each word."""
@@ -577,7 +573,7 @@ class MemoryConnection:
         if self._reason is not None:
             raise ConnectionLostError(self._reason)
 
-    async def request(self, action: Callable[[], T]) -> T:
+    async def request[T](self, action: Callable[[], T]) -> T:
         """Run an action at the broker, and return its result or raise its `TransportError`."""
 
         def perform() -> None:
@@ -606,7 +602,7 @@ class MemoryConnection:
                 _resolve(reply, ConnectionLostError(reason))
 
 
-def _resolve(future: asyncio.Future[T], outcome: T | TransportError) -> None:
+def _resolve[T](future: asyncio.Future[T], outcome: T | TransportError) -> None:
     if future.done():  # The caller may have been cancelled.
         return
     if isinstance(outcome, TransportError):

@@ -54,7 +54,7 @@ def create_context(url: str) -> ssl.SSLContext:
 def _create_verifying_context(cafile: str | None, setting: str) -> ssl.SSLContext:
     try:
         return ssl.create_default_context(ssl.Purpose.SERVER_AUTH, cafile=cafile)
-    except (ssl.SSLError, OSError):
+    except ssl.SSLError, OSError:
         raise TlsError(f"{setting}: {cafile} contains no valid PEM certificate") from None
 
 

@@ -3,8 +3,6 @@
 `actors.broker.rabbitmq` and `actors.broker.memory` implement it and pass the same tests.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Callable, Mapping

@@ -40,6 +40,7 @@ from actors.worker import layout
 from statecharts.base.formatting import escape_unprintable, pluralize
 from statecharts.base.time import to_rfc3339
 from statecharts.policies.policy import Policies
+lazy from actors.admin.archive import check_archive
 
 topology_app = typer.Typer(
     help="Show, create, recreate or check exchanges, queues and streams.", no_args_is_help=True
@@ -267,8 +268,6 @@ def _run_checks(amqp_url: str | None, timeout: float, report: Callable[[Finding]
 async def _check_servers(
     settings: Settings, context: CheckContext, report: Callable[[Finding], None]
 ) -> None:
-    from actors.admin.archive import check_archive  # noqa: PLC0415 - slow import
-
     archive = asyncio.create_task(check_archive(settings.archive_url, context))
     findings = [each async for each in run_checks(create_node_transports(settings), context)]
     report(await archive)

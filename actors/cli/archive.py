@@ -63,6 +63,7 @@ from actors.worker.telemetry.endpoint import listen, parse_address
 from actors.worker.telemetry.logs import create_logger
 from actors.worker.telemetry.metrics import DroppedLogLines
 from statecharts.base.formatting import format_time_of_day
+lazy from actors.worker.health import serve_probes  # optional dependency
 
 PROGRESS_SECONDS = 5
 
@@ -245,8 +246,6 @@ async def _serve(archive: Archive, settings: Settings, *, once: bool, new_broker
         return
     async with AsyncExitStack() as stack:
         if settings.health:
-            from actors.worker.health import serve_probes  # noqa: PLC0415 - optional dependency
-
             archiver.registry.register(DroppedLogLines("seatwarden_archive"))
             probes = serve_probes(
                 listen(*parse_address(settings.health)),

@@ -15,6 +15,10 @@ from typing import Annotated, NoReturn
 
 import typer
 
+lazy from actors.policy.registry import find_skipped
+lazy from actors.times import read_time
+lazy from statecharts.base.formatting import escape_unprintable
+
 EXIT_FAILURE = 1
 """An operation or a check failed."""
 EXIT_USAGE = 2
@@ -53,8 +57,6 @@ def clean_setting_option(text: str) -> str:
 
 def warn_of_skipped_policies(folder: Path | None) -> None:
     """Name the files on standard error that resemble policies, but are not read from a folder."""
-    from actors.policy.registry import find_skipped  # noqa: PLC0415 - slow import
-
     for file in find_skipped(folder):
         if file.resembles_policy:
             print_line(file, err=True)
@@ -111,8 +113,6 @@ def option_group(build: Callable[..., object]) -> Callable[[Command], Command]:
 
 def print_line(text: object, *, err: bool = False) -> None:
     """Print one line that may contain users' text, which then cannot control the terminal."""
-    from statecharts.base.formatting import escape_unprintable  # noqa: PLC0415 - slow import
-
     typer.echo(escape_unprintable(text), err=err)
 
 
@@ -136,8 +136,6 @@ def confirm_or_exit(question: str) -> None:
 
 def format_cell(value: object) -> str:
     """Return a table cell that is safe to print, with a dash for a missing value."""
-    from statecharts.base.formatting import escape_unprintable  # noqa: PLC0415 - slow import
-
     if value is None:
         return "-"
     return escape_unprintable(value)
@@ -148,8 +146,6 @@ def parse_time(option: str, value: str | None) -> int | None:
 
     A time without a zone is UTC, and a note on standard error says so.
     """
-    from actors.times import read_time  # noqa: PLC0415 - slow import
-
     if value is None:
         return None
     try:

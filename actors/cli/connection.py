@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from pathlib import Path
-from typing import Annotated, Concatenate, ParamSpec, TypeVar
+from typing import Annotated, Concatenate
 
 import typer
 from structlog.typing import FilteringBoundLogger
@@ -16,9 +16,8 @@ from actors.cli.settings import Settings
 from actors.policy import PolicyError
 from actors.policy.registry import find_skipped
 from statecharts.policies.policy import Policies
-
-P = ParamSpec("P")
-T = TypeVar("T")
+lazy from actors.admin.connection import with_connection
+lazy from actors.broker.rabbitmq import node_transports
 
 AmqpOption = Annotated[
     str | None,
@@ -45,8 +44,6 @@ def warn_skipped(folder: Path | None, log: FilteringBoundLogger) -> None:
 
 def create_node_transports(settings: Settings, name: str = "operator") -> Mapping[str, Transport]:
     """Return a transport for each broker node, whose connections are labelled with `name`."""
-    from actors.broker.rabbitmq import node_transports  # noqa: PLC0415 - slow import
-
     return node_transports(settings.amqp_url, f"seatwarden {name}")
 
 
@@ -57,14 +54,12 @@ def create_transport(
     return with_failover(create_node_transports(settings, name), check)
 
 
-def run_on_broker(
+def run_on_broker[**P, T](
     settings: Settings,
     operation: Callable[Concatenate[Connection, P], Awaitable[T]],
     *args: P.args,
     **kwargs: P.kwargs,
 ) -> T:
     """Call an operation with a new connection and these arguments, and return its result."""
-    from actors.admin.connection import with_connection  # noqa: PLC0415 - slow import
-
     transport = create_transport(settings)
     return asyncio.run(with_connection(transport, lambda each: operation(each, *args, **kwargs)))

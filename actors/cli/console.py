@@ -40,6 +40,7 @@ from actors.files import read_secret
 from actors.worker.telemetry.endpoint import ListenError, can_serve_http, listen, parse_address
 from actors.worker.telemetry.logs import StructlogHandler, create_logger
 from statecharts.policies.policy import Policies
+lazy from actors.console.app import serve_console  # needs the http extra
 
 DEFAULT_HOST = "127.0.0.1"
 DEFAULT_PORT = 8642
@@ -242,8 +243,6 @@ async def temporary_console(
         stack.callback(archiving.cancel)
         await ready.wait()
         if listener is not None:
-            from actors.console.app import serve_console  # noqa: PLC0415 - needs the http extra
-
             access = Access(DEFAULT_HOST, token=None)
             monitor = Monitor(transport, archive, policies, clock, log)
             await stack.enter_async_context(serve_console(listener, access, monitor))
@@ -251,8 +250,6 @@ async def temporary_console(
 
 
 async def _serve(settings: Settings, options: ConsoleSettings, archive: Archive | None) -> None:
-    from actors.console.app import serve_console  # noqa: PLC0415 - needs the http extra
-
     log = create_logger(settings.log_format, settings.log_level)
     for library in ("asyncio", "hypercorn"):
         logging.getLogger(library).addHandler(StructlogHandler(log))

@@ -22,6 +22,8 @@ from actors.cli.console import (
 )
 from actors.worker.telemetry.logs import create_logger
 from statecharts.policies.policy import Policies
+lazy from actors.demo.hand_history import HandHistoryError  # needs PokerKit
+lazy from actors.demo.runner import DemoOptions, run  # needs PokerKit
 
 
 def demo(
@@ -81,9 +83,6 @@ def demo(
         exit_with_error("--console-port needs --console")
     if console and (amqp or speed):
         exit_with_error("--console cannot be used with --amqp or --speed")
-    from actors.demo.hand_history import HandHistoryError  # noqa: PLC0415 - needs PokerKit
-    from actors.demo.runner import DemoOptions, run  # noqa: PLC0415 - needs PokerKit
-
     url = None
     observer = None
     if console:

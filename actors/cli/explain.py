@@ -3,7 +3,7 @@
 import json
 import textwrap
 from collections.abc import Sequence
-from typing import Annotated, TypeVar
+from typing import Annotated
 
 import sqlalchemy as sa
 import typer
@@ -22,8 +22,6 @@ from actors.explain.answer import explain_outcome
 from actors.explain.reply import write_reply
 from actors.explain.story import read_story
 from statecharts.base.formatting import escape_unprintable, pluralize
-
-T = TypeVar("T")
 
 TURN_LIMIT = 100
 LIST_LIMIT = 10_000
@@ -166,7 +164,7 @@ def _describe(record: TimelineRecord) -> dict[str, object]:
     return {"answer": explain_outcome(story), "reply": write_reply(story), "timeline": record}
 
 
-def _latest(db: sa.Connection, newest_first: list[T], limit: int, missing: str) -> list[T]:
+def _latest[T](db: sa.Connection, newest_first: list[T], limit: int, missing: str) -> list[T]:
     """Return up to `limit` results, oldest first, or exit with `missing` if there are none."""
     if not newest_first:
         exit_with_error(f"{missing}.\n{queries.coverage(db).describe()}", EXIT_FAILURE)

@@ -14,6 +14,7 @@ from actors.archive.records import describe_skipped
 from actors.cli.common import option_group, parse_range
 from actors.cli.settings import load_settings
 from actors.cli.spool import spool_output
+lazy from actors.cli.local_archive import update_local_archive
 
 DEFAULT_ARCHIVE = "seatwarden-archive.db"
 
@@ -97,8 +98,6 @@ def read_archive(url: str | None, amqp_url: str | None) -> Iterator[sa.Connectio
             url = DEFAULT_ARCHIVE
             typer.echo(f"Reading {url} in the current directory.", err=True)
     if not url:
-        from actors.cli.local_archive import update_local_archive  # noqa: PLC0415 - slow import
-
         url = update_local_archive(settings)
     with require_archive(url) as archive, read_snapshot(archive) as db:
         try:

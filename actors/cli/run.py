@@ -38,6 +38,7 @@ from actors.worker.telemetry.endpoint import can_serve_http, listen, parse_addre
 from actors.worker.telemetry.logs import StructlogHandler, create_logger
 from actors.worker.worker import Worker
 from statecharts.policies.policy import Policies
+lazy from actors.worker.health import serve_health  # optional dependency
 
 _POLICIES_KEPT = "the previous policies remain active"
 
@@ -150,8 +151,6 @@ async def serve(settings: Settings, active: Policies, log: FilteringBoundLogger)
         )
         stack.callback(reload_task.cancel)
         if listener is not None:
-            from actors.worker.health import serve_health  # noqa: PLC0415 - optional dependency
-
             await stack.enter_async_context(serve_health(listener, worker, log))
         await worker.run(stopping)
 

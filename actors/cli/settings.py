@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import fields
 from difflib import get_close_matches
 from pathlib import Path
-from typing import Annotated, Any, Literal, Self, TypeVar
+from typing import Annotated, Any, Literal, Self
 from urllib.parse import unquote, urlsplit
 
 from pydantic import (
@@ -40,7 +40,6 @@ from actors.worker.options import COMMIT_INTERVAL_SECONDS, Options
 from actors.worker.telemetry.endpoint import parse_address
 from statecharts.messages.errors import format_errors
 
-T = TypeVar("T")
 PREFIX = "SEATWARDEN_"
 CONSOLE_PREFIX = f"{PREFIX}CONSOLE"
 """Variables with this prefix are read only by `seatwarden console`."""
@@ -52,7 +51,7 @@ class SettingsError(Exception):
     """The settings are invalid. The message has one line per problem."""
 
 
-def checked_by(check: Callable[[T], object]) -> AfterValidator:
+def checked_by[T](check: Callable[[T], object]) -> AfterValidator:
     """Return a validator that keeps a value unless `check` raises a `ValueError` for it."""
 
     def validate(value: T) -> T:

@@ -3,7 +3,7 @@
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import sqlalchemy as sa
 
@@ -29,16 +29,15 @@ The number is limited because each turn's record must be decoded.
 """
 TurnKey = tuple[str, int, str]
 """Table id, seat number and turn id."""
-_T = TypeVar("_T")
 
 
-async def query(archive: Archive | None, read: Callable[[sa.Connection], _T]) -> _T:
+async def query[T](archive: Archive | None, read: Callable[[sa.Connection], T]) -> T:
     """Call `read` in a thread with a read-only transaction, or raise `ApiError`."""
     if archive is None:
         advice = "Start the console with --archive or SEATWARDEN_ARCHIVE_URL."
         raise ApiError(503, "no-archive", "no archive is configured", advice)
 
-    def run() -> _T:
+    def run() -> T:
         archive.check()
         with archive.read() as db:
             return read(db)
@@ -70,7 +69,8 @@ class Progress(NamedTuple):
 
 def read_covered_until(db: sa.Connection) -> int | None:
     """Return the end of the period that the archive covers."""
-    return db.scalar(sa.select(state.c.covered_until))
+    covered_until: int | None = db.scalar(sa.select(state.c.covered_until))
+    return covered_until
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,7 +79,7 @@ class Statistics:
 
     error: str | None = None
     since: int | None = None
-    decisions: Sequence[sa.Row[Any]] = ()
+    decisions: Sequence[sa.Row[*tuple[Any, ...]]] = ()
     """Counts of decisions, excluding those of shadow turns.
 
     There is a row for each `minute` and `rule`, with the columns `total`, `late` and `max_late_ms`.

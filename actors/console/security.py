@@ -216,7 +216,7 @@ async def read_body(request: Request, max_bytes: int) -> bytes:
                 if len(body) > max_bytes:
                     detail = f"the body exceeds {max_bytes} bytes"
                     raise ApiError(413, "too-large", detail, "Send less at a time.")
-    except (ClientDisconnect, TimeoutError):  # The server would log these as internal errors.
+    except ClientDisconnect, TimeoutError:  # The server would log these as internal errors.
         raise ApiError(
             400, "incomplete-request", "the request is incomplete", "Send it again."
         ) from None

@@ -14,10 +14,9 @@ added later must be optional.
 
 from collections.abc import Mapping
 from enum import StrEnum
-from typing import Annotated, Literal, NotRequired
+from typing import Annotated, Literal, NotRequired, TypedDict
 
 from pydantic import Field, WithJsonSchema, with_config
-from typing_extensions import TypedDict  # pydantic cannot read Python 3.11's
 
 from statecharts.base.states import Impairment, State
 from statecharts.base.time import MILLISECOND

@@ -7,12 +7,12 @@ types in the module `audit`.
 
 import json
 from collections.abc import Mapping
-from typing import Any
+from types import get_original_bases
+from typing import Any, is_typeddict
 
 from pydantic import BaseModel, TypeAdapter
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaMode
 from pydantic_core.core_schema import TypedDictSchema
-from typing_extensions import get_original_bases, is_typeddict
 
 from actors.contract import audit, examples
 from actors.contract.messages import (

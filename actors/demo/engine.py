@@ -50,7 +50,7 @@ class DecisionWait:
 
 Decision = Mapping[str, Any]
 """The data of a `decision.made` event."""
-TableRun = Generator[InputEvent | DecisionWait, Decision | None, None]
+TableRun = Generator[InputEvent | DecisionWait, Decision | None]
 
 
 @dataclass(slots=True)

@@ -9,8 +9,6 @@ left the table. A *pong* is the answer to a gateway's ping. The module `ending` 
 terms.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property

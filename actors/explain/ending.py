@@ -14,8 +14,6 @@ the decision. This package uses the following terms for that difference:
   all these turns `uncovered`.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ The text contains untrusted ids. Control characters are escaped here, and caller
 the text as markup.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple

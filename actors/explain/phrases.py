@@ -1,7 +1,5 @@
 """Phrases that the answer, the reply and the printed timeline have in common."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from actors.contract.audit import (

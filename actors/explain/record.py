@@ -7,11 +7,9 @@ Times are RFC 3339 strings, which sort in time order. Durations are in microseco
 name gives another unit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import cached_property, lru_cache
-from typing import Annotated, Any, Literal, TypeVar, get_args
+from typing import Annotated, Any, Literal, get_args
 
 import msgspec
 from msgspec import UNSET, Meta, Struct, UnsetType, field
@@ -20,8 +18,6 @@ from actors.contract.audit import Missed
 from statecharts.base.states import GRACE_STATES, OPEN_STATES, State, Trigger
 from statecharts.base.time import from_rfc3339
 from statecharts.model.presence import LEFT, Presence
-
-T = TypeVar("T")
 
 Json = Mapping[str, Any]
 """An output, or a record of any type, as JSON types."""
@@ -351,7 +347,7 @@ class Timeline(Struct, frozen=True, dict=True):
     same_ids: tuple[Time, ...] = ()
     comparison: Comparison | None = None
 
-    def select(self, kind: type[T]) -> list[T]:
+    def select[T](self, kind: type[T]) -> list[T]:
         """Return the entries of one kind."""
         return [entry for entry in self.entries if isinstance(entry, kind)]
 
@@ -448,7 +444,7 @@ class Timeline(Struct, frozen=True, dict=True):
         return self.opening is not None and event.source != self.opening.source
 
 
-def read(value: object, kind: type[T]) -> T:
+def read[T](value: object, kind: type[T]) -> T:
     """Convert JSON types to one of this module's types, or raise `ValueError`."""
     return msgspec.convert(value, kind, dec_hook=_read_time)  # type: ignore[arg-type]
 

@@ -4,8 +4,6 @@ Like the operator's explanation in `answer`, the reply depends only on the turn'
 follows the rules in that module's docstring. The module `ending` defines the terms used here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from actors.contract.audit import (

@@ -8,8 +8,6 @@ off* means that the engine's timer ended a shadow turn before the policy would h
 to do with a gateway's failure. The module `facts` defines *extra time* and *free time*.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any

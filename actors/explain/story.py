@@ -10,8 +10,6 @@ responsible. Free time is all the time used beyond the turn timer and its extens
 includes the time bank, the cut-off stop and holds.
 """
 
-from __future__ import annotations
-
 from functools import cached_property
 from typing import NamedTuple
 

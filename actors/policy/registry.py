@@ -1,7 +1,5 @@
 """Load bundled policies and an operator's policy files."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Mapping
 from functools import cache
@@ -163,7 +161,7 @@ def find_skipped(folder: Path | None) -> list[SkippedFile]:
     try:
         paths = _list_visible(folder)
         subfolders = {path for path in paths if path.is_dir()}
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return []
     skipped = []
     for path in paths:

@@ -118,7 +118,7 @@ class Scenario(BaseModel):
     def _add_missing_data(cls, events: object) -> object:
         if not isinstance(events, list):
             return events
-        completed = []
+        completed: list[object] = []
         for event in events:
             match event:
                 case list([seconds, name] | [seconds, name, None]):
@@ -138,7 +138,7 @@ class Scenario(BaseModel):
                 raise ValueError(f"event {index}: arrives must be {limit}") from None
             try:
                 json.dumps(data)
-            except (TypeError, ValueError):
+            except TypeError, ValueError:
                 msg = f"event {index}: data must contain only JSON values; put dates in quotes"
                 raise ValueError(msg) from None
         return events
@@ -341,7 +341,7 @@ def find_mismatches(scenario: Scenario, outputs: list[Output]) -> list[Mismatch]
         expected = getattr(scenario, kind)
         if expected is None:
             continue
-        if len(expected) != len(actual) or not all(map(_matches, expected, actual)):
+        if len(expected) != len(actual) or not all(map(_matches, expected, actual, strict=True)):
             mismatches.append(Mismatch(kind, [list(entry) for entry in expected], actual))
     refusals = [output for output in outputs if isinstance(output, EventRefused)]
     is_unexpected = scenario.has_expectations and scenario.refused is None

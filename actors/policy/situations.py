@@ -112,7 +112,7 @@ class Situation:
     break_hands: int = 0
     first_call_after: float | None = None
     """When the player calls in the first turn, measured from the end of the turn timer."""
-    earlier: "Situation | None" = None
+    earlier: Situation | None = None
     """What happens in every turn but the last, if that is different."""
 
 

@@ -6,7 +6,7 @@ instead of copying them. Times are microseconds since the Unix epoch.
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, fields, replace
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from msgspec import Struct, convert
 
@@ -25,10 +25,8 @@ SeatKey = tuple[str, int]
 Key = SeatKey | str
 """The key of a seat or the id of a table."""
 
-Value = TypeVar("Value")
 
-
-class SnapshotEntry(Struct, Generic[Value], frozen=True, array_like=True, gc=False):
+class SnapshotEntry[Value](Struct, frozen=True, array_like=True, gc=False):
     """A seat or table, with the arrival time of its last event."""
 
     value: Value

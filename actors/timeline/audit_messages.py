@@ -5,8 +5,6 @@ text of every policy that those records name, so that it can still be understood
 have expired.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache
 from typing import Any, Final

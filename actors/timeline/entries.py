@@ -1,7 +1,5 @@
 """Describe a seat's events, transitions, outages and decisions as entries of a timeline."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -6,8 +6,6 @@ of those timeouts gets its own audit record, which readers merge into the turn's
 never depend on this module. Times are microseconds since the Unix epoch.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Any, Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """One seat's unfinished audit records, which the journal stores with the seat."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

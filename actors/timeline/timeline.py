@@ -10,8 +10,6 @@ when the engine closes the turn. The second record may only add to the first, wh
 `actors.archive.turns` checks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, cast
 

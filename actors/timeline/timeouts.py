@@ -1,7 +1,5 @@
 """Remember a seat's recent timeouts, to which `late_reports` attaches what arrives afterwards."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec.structs import replace

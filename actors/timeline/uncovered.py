@@ -11,8 +11,6 @@ The seat forgets such a turn. The engine still ends it, often with a fold that t
 So its timeline continues in `SeatRecording.uncovered` until the engine reports the turn's end.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from msgspec.structs import replace

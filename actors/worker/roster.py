@@ -113,7 +113,7 @@ class Roster:
     def _read(self, delivery: Delivery) -> None:
         try:
             report = msgspec.json.decode(delivery.body, type=WorkerReport)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             return  # Not a report.
         self.restore_offsets |= report.live
         now = asyncio.get_running_loop().time()

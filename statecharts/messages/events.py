@@ -27,7 +27,6 @@ from statecharts.messages.payloads import (
     EventType,
     GatewayReset,
     Payload,
-    PayloadT,
     Role,
     Scope,
     TurnStarted,
@@ -75,7 +74,7 @@ class Event(Struct, frozen=True, gc=False):
     trace: TraceContext | None = None
     role: Role = Role.ENGINE
 
-    def payload(self, model: type[PayloadT]) -> PayloadT:
+    def payload[PayloadT: Payload](self, model: type[PayloadT]) -> PayloadT:
         """Return the payload, typed as `model`.
 
         Raises:
@@ -187,7 +186,7 @@ def _decode_data(data: object, encoded: object) -> object:
         raise EventRefusedError(RefusalCode.INVALID, "data: send it or data_base64, not both")
     try:
         body = b64decode(encoded, validate=True)  # type: ignore[arg-type] # TypeError is handled
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         detail = "data_base64: must be standard Base64, with padding and without line breaks"
         raise EventRefusedError(RefusalCode.INVALID, detail) from None
     try:

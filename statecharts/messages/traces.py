@@ -3,8 +3,6 @@
 An invalid trace context is dropped. It never causes an event to be refused.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

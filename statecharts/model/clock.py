@@ -5,8 +5,6 @@ instant. Timers, time banks and budgets use only readings, so stopping the clock
 and charges nothing (actors/README.md, "Time").
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from msgspec.structs import replace

@@ -4,10 +4,6 @@ A *step* applies one input to one seat (`machine.step`). A gateway is identified
 attribute of its events.
 """
 
-from __future__ import annotations
-
-from types import MappingProxyType
-
 from msgspec import Struct
 
 from statecharts.base.time import SECOND, Instant
@@ -26,7 +22,7 @@ class ShardContext(Struct, frozen=True):
     """Everything that a step may read apart from the seat."""
 
     table: Table = Table()
-    resets: SessionResets = MappingProxyType({})
+    resets: SessionResets = frozendict()
     outages: tuple[Interval, ...] = ()
     """The recent periods in which the service stopped every turn's clock."""
     last_tick: int | None = None

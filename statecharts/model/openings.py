@@ -22,14 +22,14 @@ class Opening(Stored, frozen=True):
     """The engine and `opened_us` that lost the table to this engine. The correction of a late event
     is too small, so without this, such an event could take the table back."""
 
-    def replaces(self, other: "Opening") -> bool:
+    def replaces(self, other: Opening) -> bool:
         """Return whether this opening is the later one."""
         identity = (self.engine, self.opened_us)
         if identity in ((other.engine, other.opened_us), other.displaced):
             return False
         return self.date > other.date
 
-    def after(self, other: "Opening | None") -> "Opening":
+    def after(self, other: Opening | None) -> Opening:
         """Return this opening as it is stored when it replaces another."""
         if other is None:
             return self

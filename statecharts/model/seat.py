@@ -9,8 +9,6 @@ Seats contain no reference cycles, so the garbage collector does not track them 
 Otherwise its cost would grow with the number of seats.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from typing import Any

@@ -113,13 +113,13 @@ class Table(Stored, frozen=True):
     opening: Opening | None = None
     """The latest opening of the table, if an engine has reported one."""
 
-    def reopen(self) -> "Table":
+    def reopen(self) -> Table:
         """Return the table marked as open, because a turn has started after its closing."""
         if self.closed_at is None:
             return self
         return replace(self, closed_at=None)
 
-    def shift(self, offset: int) -> "Table":
+    def shift(self, offset: int) -> Table:
         """Return the same table for a shard whose time has been moved by `offset`."""
         pauses = tuple((start + offset, end + offset) for start, end in self.pauses)
         paused_at = self.paused_at
@@ -134,7 +134,7 @@ class Table(Stored, frozen=True):
             for timestamp, checksum in self.future_events
         )
 
-    def remember(self, event: Event, arrival: int) -> "Table":
+    def remember(self, event: Event, arrival: int) -> Table:
         """Store an event if its duplicates could not be recognized otherwise.
 
         Duplicates are recognized by their turn id, their hand id or their date. But an event with a

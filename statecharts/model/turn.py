@@ -3,8 +3,6 @@
 A step works on its own copy of the turn, which is why actions can assign to the fields.
 """
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 from statecharts.base.states import Impairment

@@ -3,8 +3,6 @@
 Field docstrings are user documentation: they appear in the JSON Schema and in `keys.md`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
@@ -51,8 +49,6 @@ _STRUCTURE_AFFIX = re.compile(rf"^(?:{_BETTING_STRUCTURE})+|(?:{_BETTING_STRUCTU
 It does not match inside the name, where `pl` may be part of `pineapple`.
 """
 
-T = TypeVar("T")
-
 
 class NestedProblem(NamedTuple):
     """A validation error and its path within a value. An empty path means the whole value."""
@@ -83,7 +79,7 @@ def checked_by(find_problems: Callable[[Any], Iterable[NestedProblem]]) -> After
     return AfterValidator(lambda value, info: _check(value, find_problems(value), info))
 
 
-def _check(value: T, problems: Iterable[NestedProblem], info: ValidationInfo) -> T:
+def _check[T](value: T, problems: Iterable[NestedProblem], info: ValidationInfo) -> T:
     if info.context == JOURNAL_CONTEXT:
         return value
     if found := tuple(problems):
@@ -151,6 +147,7 @@ DisconnectReason = Literal["closed", "ping-timeout", "background", "kicked"]
 
 DISCONNECT_REASONS: tuple[str, ...] = get_args(DisconnectReason)
 UNIQUE_ITEMS = Field(json_schema_extra={"uniqueItems": True})
+T = TypeVar("T")
 Unique = Annotated[tuple[T, ...], checked_by(find_duplicates), UNIQUE_ITEMS]
 
 

@@ -32,7 +32,7 @@ class Inputs:
     console_scenarios: int = 2
     """For the console's simulator, which accepts at most 25."""
 
-    def enlarged(self) -> "Inputs":
+    def enlarged(self) -> Inputs:
         return Inputs(**{name: FACTOR * size for name, size in vars(self).items()})
 
     @property

@@ -231,7 +231,7 @@ class Run:
         self.costs[name] = Cost(size, used() - used_before, time.monotonic() - started)
 
     def _time_request(
-        self, name: str, size: str, console: "WebConsole", path: str, body: object = None
+        self, name: str, size: str, console: WebConsole, path: str, body: object = None
     ) -> None:
         def used() -> float:
             return cpu_seconds(console.pid) + _family_cpu_seconds(self.postgres.pid)

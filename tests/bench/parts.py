@@ -11,7 +11,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass, field
 from functools import cached_property, partial
 from statistics import median
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import uvloop
 
@@ -30,7 +30,6 @@ QUIET_SECONDS = 5
 """The time between the start of a storm's last turn and its first deadline."""
 STORM_TARGETS = {"Celery with one UPDATE": 0.45, "Celery": 0.7, "Dramatiq": 0.6}
 
-T = TypeVar("T")
 Results = Iterator[Result | Figure]
 
 
@@ -220,7 +219,7 @@ class Benchmark:
         new_service = partial(open_service, self.node, self.profiler)
         yield from commands.measure(new_service, self.size.command_inputs)
 
-    def _measure(self, measure: Callable[[Service], Coroutine[Any, Any, T]]) -> T:
+    def _measure[T](self, measure: Callable[[Service], Coroutine[Any, Any, T]]) -> T:
         """Run a measurement on a new service."""
         with open_service(self.node, self.profiler) as service:
             return _run(measure(service))
@@ -299,7 +298,7 @@ class Benchmark:
         return Counters(float, {key: value - first[key] for key, value in samples[-1].items()})
 
 
-def _run(measurement: Coroutine[Any, Any, T]) -> T:
+def _run[T](measurement: Coroutine[Any, Any, T]) -> T:
     gc.disable()  # A collection in the backend would count as latency.
     try:
         return uvloop.run(measurement)

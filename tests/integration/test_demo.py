@@ -1,7 +1,5 @@
 """The demo against a real worker and RabbitMQ, in real time."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

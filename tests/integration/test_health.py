@@ -1,7 +1,5 @@
 """A worker's health endpoints and metrics before, during and after a broker outage."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """The readiness file, for probes that cannot use HTTP."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from actors.cli.run import ReadyFile

@@ -1,7 +1,5 @@
 """`seatwarden run` as a subprocess: signals, reconnection and policy reloads."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections import defaultdict

@@ -6,7 +6,7 @@ The backend's clocks are right. Times are milliseconds of real time since `START
 from collections import deque
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from actors.broker.clock import ClockStep
 from actors.broker.transport import Delivery, Message
@@ -83,7 +83,6 @@ class Overload:
 
 
 Fault = BrokerDown | Handover | Step | HeartbeatGap | Duplicates | Overload
-FaultT = TypeVar("FaultT", bound=Fault)
 
 
 class Result(NamedTuple):
@@ -134,7 +133,7 @@ def enqueue_times(events: Iterable[Published], faults: Sequence[Fault]) -> list[
 class _Clock(VirtualClock):
     """A worker's clock, which is ahead of real time by `offset`."""
 
-    def __init__(self, cluster: "Cluster", offset: int) -> None:
+    def __init__(self, cluster: Cluster, offset: int) -> None:
         self.cluster, self.offset = cluster, offset
         self.steps: list[ClockStep] = []
 
@@ -270,5 +269,5 @@ class Cluster:
         return min(time for time in times if time > self.now)
 
 
-def _of(kind: type[FaultT], faults: Iterable[Fault]) -> list[FaultT]:
+def _of[FaultT: Fault](kind: type[FaultT], faults: Iterable[Fault]) -> list[FaultT]:
     return [fault for fault in faults if isinstance(fault, kind)]

@@ -3,8 +3,6 @@
 The policies cover every pair of values of any two keys, plus 1,000 random combinations.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import random

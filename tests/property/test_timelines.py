@@ -1,7 +1,5 @@
 """Recording timelines changes no output, and the timelines survive a failover."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from typing import Any

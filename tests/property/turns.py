@@ -4,8 +4,6 @@ The record uses only what these parties did and the messages that the engine rec
 timeline and no state of the service. Times are milliseconds after `START`, when every clock starts.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any
 

@@ -5,8 +5,6 @@ engine and gateways that behave like the bundled clients publish, and when the s
 Times are in milliseconds after the start of the turn.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from enum import Enum, auto

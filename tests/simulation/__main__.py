@@ -1,7 +1,5 @@
 """Run the crash simulation for a range of seeds, or reproduce one seed."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time

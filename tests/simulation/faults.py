@@ -1,7 +1,5 @@
 """Fault injection for the broker, shard queues and worker processes."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Any

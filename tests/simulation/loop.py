@@ -5,8 +5,6 @@ process, named by the `PROCESS` context variable. A frozen process runs no callb
 cleanup. That simulates SIGSTOP, or SIGKILL if the process is never resumed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import heapq
 import itertools

@@ -1,7 +1,5 @@
 """Mutations that each remove one safeguard, to prove that the simulation detects its absence."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager

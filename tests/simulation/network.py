@@ -4,8 +4,6 @@ As with TCP, a client sees its connection close only after all data in transit h
 while the network is partitioned or its process is frozen.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections import defaultdict

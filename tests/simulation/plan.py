@@ -5,8 +5,6 @@ The buffer is a short wait for delayed events before the grace period.
 A `sole` session replaces the player's other sessions.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import random

@@ -1,7 +1,5 @@
 """Runs one simulation and checks its outcome."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import random

@@ -14,7 +14,7 @@ from contextlib import closing
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum, auto
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import structlog
 
@@ -44,8 +44,6 @@ LATENCY_SECONDS = 0.002
 RAMP_SECONDS = 5
 SETUP_SECONDS = 6
 TURN_SECONDS = 20
-
-_T = TypeVar("_T")
 
 
 class Kind(StrEnum):
@@ -290,7 +288,7 @@ class Site:
         self.transports[name] = SimTransport(self._broker, lambda: LATENCY_SECONDS, name)
         return name
 
-    def _run(self, process: str, coroutine: Coroutine[Any, Any, _T]) -> asyncio.Task[_T]:
+    def _run[T](self, process: str, coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         return self._loop.create_task(coroutine, context=process_context(process))
 
     def _now(self) -> float:

@@ -4,8 +4,6 @@ A tick is a timer message that a worker sends through a shard's queue. A probe i
 with which a standby worker checks whether it is the active consumer.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections import Counter
@@ -306,7 +304,7 @@ class World:
                 connection = await self.backend()
                 async with asyncio.timeout(CONFIRM_TIMEOUT):
                     await connection.publish(message)
-            except (ConnectionLostError, TimeoutError):
+            except ConnectionLostError, TimeoutError:
                 await asyncio.sleep(self.rng.uniform(0.05, 0.5))
             except Exception:  # noqa: BLE001 - retry after any connection failure
                 await asyncio.sleep(0.5)

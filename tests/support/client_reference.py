@@ -225,10 +225,10 @@ def _signature(name: str, function: Function, result: str) -> str:
     arguments = function.args
     positional = arguments.args[1:]
     defaults = [None] * (len(positional) - len(arguments.defaults)) + arguments.defaults
-    parameters = list(map(_parameter, positional, defaults))
+    parameters = list(map(_parameter, positional, defaults, strict=True))
     if arguments.kwonlyargs:
         parameters.append("*")
-        parameters.extend(map(_parameter, arguments.kwonlyargs, arguments.kw_defaults))
+        parameters.extend(map(_parameter, arguments.kwonlyargs, arguments.kw_defaults, strict=True))
     if arguments.kwarg:
         parameters.append(f"**{_parameter(arguments.kwarg, None)}")
 

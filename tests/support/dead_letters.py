@@ -1,7 +1,5 @@
 """Builders for events and dead letters."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from typing import Any

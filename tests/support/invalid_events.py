@@ -3,8 +3,6 @@
 A `sole` session replaces the player's other sessions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -3,8 +3,6 @@
 The alerts that use each metric come from `deploy/prometheus/alerts.yaml`.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from pathlib import Path

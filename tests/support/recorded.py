@@ -1,7 +1,5 @@
 """A shard with a recorder, as a worker combines them."""
 
-from __future__ import annotations
-
 import math
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Validate messages against the bundled JSON Schemas."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping

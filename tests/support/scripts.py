@@ -3,8 +3,6 @@
 That is ticks that are late, outages, and expectations about charges and audit records.
 """
 
-from __future__ import annotations
-
 from typing import Any, Self
 
 from actors.policy.scenarios import START, encode_event

@@ -1,7 +1,5 @@
 """Generate deploy/docs/settings.md from docstrings: `python -m tests.support.settings`."""
 
-from __future__ import annotations
-
 import sys
 
 from pydantic.fields import FieldInfo

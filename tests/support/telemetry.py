@@ -1,7 +1,5 @@
 """Helpers that read a worker's metrics and health endpoints."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections import Counter

@@ -1,7 +1,5 @@
 """Simulate turns and collect their audit records."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 A tick is a timer message that a worker sends through a shard's queue.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import json

@@ -1,7 +1,5 @@
 """Links and references to the documentation are valid, and every setting is documented."""
 
-from __future__ import annotations
-
 import inspect
 import re
 from itertools import chain

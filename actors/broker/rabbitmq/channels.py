@@ -187,7 +187,7 @@ class StreamPublisher(Publisher):
             await channel.basic_publish(
                 b"", routing_key=self._stream, properties=properties, timeout=PROBE_SECONDS
             )
-        except (TimeoutError, DeliveryError):
+        except TimeoutError, DeliveryError:
             is_confirmed = False
         else:
             is_confirmed = True

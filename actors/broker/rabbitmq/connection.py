@@ -5,7 +5,6 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TypeVar
 from urllib.parse import urlsplit
 
 from aiormq.abc import AbstractChannel
@@ -44,8 +43,6 @@ from actors.broker.transport import (
     has_delivery_limit,
 )
 
-T = TypeVar("T")
-
 MAX_NAMED = 1000
 """The number of publishing channels at which `Message.channel` stops opening new ones.
 
@@ -76,7 +73,7 @@ class RabbitTransport:
     def __repr__(self) -> str:
         return f"RabbitTransport({redact_url(self.url)!r})"
 
-    async def connect(self) -> "RabbitConnection":
+    async def connect(self) -> RabbitConnection:
         """Open a connection.
 
         Raises:
@@ -271,7 +268,7 @@ class RabbitConnection:
             if self._binder is not None:
                 await self._binder.close()
 
-    async def _request(self, request: Callable[[AbstractChannel], Awaitable[T]]) -> T:
+    async def _request[T](self, request: Callable[[AbstractChannel], Awaitable[T]]) -> T:
         """Run a request on a channel of its own, because a rejected request closes its channel."""
 
         async def operation() -> T:

@@ -5,7 +5,7 @@ import logging
 from collections.abc import Callable, Coroutine, Mapping
 from contextlib import suppress
 from functools import partial
-from typing import Any, Self, TypeVar, cast
+from typing import Any, Self, cast
 
 import aio_pika
 from aiormq import Channel
@@ -19,8 +19,7 @@ from actors.broker.rabbitmq.errors import describe_loss, is_connection_error
 from actors.broker.rabbitmq.sockets import SocketFactory
 from actors.broker.transport import ConnectionLostError
 
-T = TypeVar("T")
-Operation = Callable[[], Coroutine[Any, Any, T]]
+type Operation[T] = Callable[[], Coroutine[Any, Any, T]]
 
 CLOSE_TIMEOUT_SECONDS = 3.0
 _BLOCKED_POLL_SECONDS = 0.1
@@ -127,7 +126,7 @@ class Session:
             await self._underlay.write_queue.put(ChannelFrame.marshall(channel.number, [request]))
         await asyncio.gather(closing, return_exceptions=True)
 
-    async def run(self, operation: Operation[T]) -> T:
+    async def run[T](self, operation: Operation[T]) -> T:
         """Run an operation and return its result. It continues if the caller is cancelled.
 
         Raises:
@@ -150,7 +149,7 @@ class Session:
         result.add_done_callback(self._results.pop)
         return result
 
-    def start(self, operation: Operation[T], result: asyncio.Future[T] | None = None) -> None:
+    def start[T](self, operation: Operation[T], result: asyncio.Future[T] | None = None) -> None:
         """Start an operation unless the session has ended. Operations start in call order.
 
         Args:
@@ -185,7 +184,7 @@ class Session:
         """End the session with the reason from a connection's or channel's `closing` future."""
         self.end(describe_loss(_error_of(closing)))
 
-    def _on_finished(self, result: asyncio.Future[T] | None, task: asyncio.Task[T]) -> None:
+    def _on_finished[T](self, result: asyncio.Future[T] | None, task: asyncio.Task[T]) -> None:
         self._tasks.remove(task)
         error = _error_of(task)
         if error is not None and (result is None or is_connection_error(error)):

@@ -24,8 +24,6 @@ these rules:
 - Take totals from the record's `facts`, because a long timeline omits entries.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from actors.explain.answer import outcome, presence, timing

@@ -1,7 +1,5 @@
 """The answer's sentences about how a turn ended, and who ended it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from actors.contract.audit import (

@@ -1,7 +1,5 @@
 """The answer's sentences about the player's connection, and about reports that came too late."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace

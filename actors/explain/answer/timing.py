@@ -1,7 +1,5 @@
 """The answer's sentences about how much time the player got."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from actors.explain.phrases import (

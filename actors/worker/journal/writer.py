@@ -13,7 +13,7 @@ from collections.abc import Collection, Coroutine
 from contextlib import suppress
 from dataclasses import replace
 from enum import StrEnum
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from actors.broker import streams
 from actors.broker.topology import journal_stream
@@ -49,8 +49,6 @@ ACK_INTERVAL = 25
 
 An owner writes at least one record per second.
 """
-
-T = TypeVar("T")
 
 
 class LeaseLossReason(StrEnum):
@@ -362,7 +360,7 @@ class Journal:
         await self._wait([confirms[-1], read_back], ELECTION_SECONDS)
         return await self._wait_for(read_back, self._timeout)
 
-    async def _wait_for(self, future: asyncio.Future[T], seconds: float) -> T:
+    async def _wait_for[T](self, future: asyncio.Future[T], seconds: float) -> T:
         await self._wait([future], seconds)
         return future.result()
 
@@ -404,6 +402,6 @@ async def is_readable(connection: Connection, stream: str) -> bool:
         last = await reader.find_last_record(connection, stream, until)
         if last is not None:
             records.parse(last.body)
-    except (SnapshotError, streams.StreamMissingError, UnavailableError):
+    except SnapshotError, streams.StreamMissingError, UnavailableError:
         return False
     return True

@@ -1,7 +1,5 @@
 """The `topology` and `shards` commands against RabbitMQ."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 

@@ -1,7 +1,5 @@
 """The `dead-letters` commands against RabbitMQ."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

@@ -1,7 +1,5 @@
 """`seatwarden doctor` against healthy and misconfigured RabbitMQ brokers."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import subprocess

@@ -1,4 +1,4 @@
-"""The client on an event loop with a task factory, such as the eager one of Python 3.12."""
+"""The client on an event loop with a task factory, such as the eager one of asyncio."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -17,18 +17,13 @@ PACKAGE = Path(seatwarden_client.__file__).parent
 
 @pytest.fixture
 async def created() -> AsyncIterator[list[Any]]:
-    """Install a task factory, and provide the code of the coroutines that it receives.
-
-    It is eager where Python allows that. On Python 3.11, only the list shows what would be.
-    """
+    """Install an eager task factory, and provide the code of the coroutines that it receives."""
     codes: list[Any] = []
 
     def create_task(loop: asyncio.AbstractEventLoop, coroutine: Any, **options: Any) -> Any:
         codes.append(getattr(coroutine, "cr_code", None))
-        if eager_factory := getattr(asyncio, "eager_task_factory", None):
-            options.pop("eager_start", None)
-            return eager_factory(loop, coroutine, **options)
-        return asyncio.Task(coroutine, loop=loop, **options)
+        options.pop("eager_start", None)
+        return asyncio.eager_task_factory(loop, coroutine, **options)
 
     loop = asyncio.get_running_loop()
     loop.set_task_factory(create_task)

@@ -4,8 +4,6 @@ Run `python -m tests.integration.security.audit`. The exit status is 1 if any is
 vulnerability database is available, the check is reported as skipped and does not fail.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess
@@ -72,7 +70,7 @@ def parse_report(output: str) -> Report | None:
     """Parse pip-audit's JSON output, or return None if it is invalid."""
     try:
         packages: list[dict[str, Any]] = json.loads(output)["dependencies"]
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return None
     audited = [package for package in packages if "skip_reason" not in package]
     return Report(

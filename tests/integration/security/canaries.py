@@ -1,7 +1,5 @@
 """Canary secrets, and a search for them in any common encoding."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Iterator

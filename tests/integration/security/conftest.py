@@ -1,7 +1,5 @@
 """A RabbitMQ node with a mutual TLS listener."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The dependency audit fails on a vulnerability, but not when it cannot run."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

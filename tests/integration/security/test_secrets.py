@@ -1,7 +1,5 @@
 """Configure known (canary) secrets and check that no output contains them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Iterator, Mapping
 from contextlib import asynccontextmanager, suppress

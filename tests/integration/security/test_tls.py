@@ -1,7 +1,5 @@
 """TLS and mutual TLS connections to RabbitMQ."""
 
-from __future__ import annotations
-
 import shutil
 import ssl
 from pathlib import Path

@@ -4,8 +4,6 @@ Fuzzing is coverage-guided if atheris is installed, and random otherwise. A fail
 to a file for `--replay`.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import sys

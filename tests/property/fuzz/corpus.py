@@ -1,7 +1,5 @@
 """The seed corpus: the messages of all bundled scenarios, singly and in batches."""
 
-from __future__ import annotations
-
 from functools import cache
 from pathlib import Path
 

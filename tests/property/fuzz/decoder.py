@@ -1,7 +1,5 @@
 """Fuzz target: any bytes must either decode without loss or be refused with a code."""
 
-from __future__ import annotations
-
 import json
 from base64 import b64decode
 from typing import Any

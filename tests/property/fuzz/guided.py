@@ -1,7 +1,5 @@
 """Coverage-guided fuzzing with atheris (libFuzzer)."""
 
-from __future__ import annotations
-
 import importlib
 import os
 import pkgutil

@@ -6,8 +6,6 @@ valid turn sent afterwards must be decided normally.
 A tick is a timer message that a worker sends through a shard's queue.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from zlib import crc32
@@ -168,7 +166,7 @@ def _choose_route(line: bytes, checksum: int) -> tuple[str, str]:
         parsed = json.loads(line)
         first = parsed[0] if isinstance(parsed, list) else parsed
         return exchange_for(first["type"]), routing_key(first["subject"].partition("/")[0] or "t1")
-    except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
+    except ValueError, LookupError, TypeError, AttributeError, RecursionError:
         return ENGINE_EVENTS, "0"
 
 

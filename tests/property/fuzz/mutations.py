@@ -1,7 +1,5 @@
 """Random mutations of a message's bytes and of its JSON structure."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Sequence
 from random import Random
@@ -123,7 +121,7 @@ class Mutator:
         ascii_only = self._random.random() < 0.5
         try:
             return json.dumps(document, ensure_ascii=ascii_only).encode("utf-8", "surrogatepass")
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             return body
 
     def _value(self) -> Any:
@@ -139,7 +137,7 @@ class Mutator:
 def _parse(body: bytes) -> Any:
     try:
         return json.loads(body)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
 
 

@@ -1,7 +1,5 @@
 """Short deterministic fuzzing runs, and checks that the fuzz targets detect injected bugs."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """An in-process client for a console on the in-memory broker."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

@@ -1,7 +1,5 @@
 """Audit records for console tests."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from actors.policy import parse, with_default

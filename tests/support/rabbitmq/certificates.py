@@ -1,7 +1,5 @@
 """Generate test certificates with openssl."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from datetime import UTC, datetime, timedelta

@@ -94,7 +94,7 @@ class Proxy:
                 lambda: _ClientSide(self), LOCALHOST, self.port, ssl=self._tls
             )
 
-    def on_accept(self, client: "_ClientSide") -> None:
+    def on_accept(self, client: _ClientSide) -> None:
         """Open the upstream connection for a new client."""
         self._sides.append(client)
         if self._silent:
@@ -104,7 +104,7 @@ class Proxy:
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    async def _connect_upstream(self, client: "_ClientSide") -> None:
+    async def _connect_upstream(self, client: _ClientSide) -> None:
         loop = asyncio.get_running_loop()
         try:
             await loop.create_connection(lambda: client.other, LOCALHOST, self._target)
@@ -122,7 +122,7 @@ class Proxy:
 
 
 @contextlib.contextmanager
-def _paused(sides: list["_Side"]) -> Iterator[None]:
+def _paused(sides: list[_Side]) -> Iterator[None]:
     for side in sides:
         side.transport.pause_reading()
     try:
@@ -136,7 +136,7 @@ class _Side(asyncio.Protocol):
     """One side of a proxied connection."""
 
     transport: asyncio.Transport
-    other: "_Side"
+    other: _Side
 
     def __init__(self, proxy: Proxy) -> None:
         self.silent = False
@@ -199,24 +199,12 @@ class _ClientSide(_Side):
         super().__init__(proxy)
         self.other = _Side(proxy)
         self.other.other = self
-        # Debian 12's Python 3.11.2 ignores `pause_reading` in `connection_made`, so data can
-        # arrive before the upstream connection is open.
-        self._early_data: bytes | None = b""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)
         self.transport.pause_reading()
         self._proxy.on_accept(self)
 
-    def data_received(self, data: bytes) -> None:
-        if self._early_data is None:
-            super().data_received(data)
-        else:
-            self._early_data += data
-
     def start_forwarding(self) -> None:
         """Forward the client's data, now that the upstream connection is open."""
-        early_data, self._early_data = self._early_data, None
-        if early_data:
-            self.other.forward(early_data)
         self.transport.resume_reading()

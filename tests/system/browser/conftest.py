@@ -1,7 +1,5 @@
 """One Chromium for the session, with a fresh tab and stub server for each test."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import AsyncIterator

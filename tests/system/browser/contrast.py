@@ -1,7 +1,5 @@
 """Check text contrast against WCAG 2.2, success criterion 1.4.3."""
 
-from __future__ import annotations
-
 from playwright.async_api import Page
 
 MIN_RATIO = 4.5

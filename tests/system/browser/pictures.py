@@ -1,7 +1,5 @@
 """Read and measure the text of the SVG picture on a page."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from playwright.async_api import Page

@@ -1,7 +1,5 @@
 """A real console and a real worker on the in-memory broker, in virtual time."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

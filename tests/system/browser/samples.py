@@ -1,7 +1,5 @@
 """Sample API data for the stub server."""
 
-from __future__ import annotations
-
 import copy
 from collections import Counter
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """The real pages and security middleware in front of a stubbed API."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from contextlib import AsyncExitStack

@@ -1,7 +1,5 @@
 """A browser tab that records errors, and functions that open each page with all its content."""
 
-from __future__ import annotations
-
 import os
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Page structure, contrast, small screens and keyboard use."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 

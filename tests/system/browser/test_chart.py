@@ -1,7 +1,5 @@
 """The Statechart page."""
 
-from __future__ import annotations
-
 import re
 
 from playwright.async_api import Route, expect

@@ -1,7 +1,5 @@
 """The Dead letters page."""
 
-from __future__ import annotations
-
 from playwright.async_api import expect
 
 from tests.system.browser import samples

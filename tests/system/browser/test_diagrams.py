@@ -1,7 +1,5 @@
 """The diagrams as a reviewer sees them, drawn by Graphviz and by several versions of Mermaid."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

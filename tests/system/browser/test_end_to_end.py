@@ -1,7 +1,5 @@
 """The real console process, with RabbitMQ and a failover, and in the demo."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

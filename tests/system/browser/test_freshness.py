@@ -1,7 +1,5 @@
 """Pages of a real console keep themselves current, and say when they are not."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Periods in the report and the list of turns, and the addresses that hold them."""
 
-from __future__ import annotations
-
 import pytest
 from playwright.async_api import expect
 

@@ -1,7 +1,5 @@
 """Sessions in the browser, and protection against script injection."""
 
-from __future__ import annotations
-
 from urllib.parse import urlencode
 
 import pytest

@@ -1,7 +1,5 @@
 """The Simulator page."""
 
-from __future__ import annotations
-
 from playwright.async_api import Page, expect
 
 from tests.system.browser.server import SCENARIO, StubServer

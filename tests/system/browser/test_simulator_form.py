@@ -1,7 +1,5 @@
 """The Simulator page's form, on a real console."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 

@@ -1,7 +1,5 @@
 """The Turns page."""
 
-from __future__ import annotations
-
 import re
 from typing import Literal
 

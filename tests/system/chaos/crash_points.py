@@ -12,7 +12,7 @@ import os
 import signal
 import sys
 from collections.abc import Awaitable, Callable
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 from unittest.mock import patch
 
 from actors.__main__ import main
@@ -21,8 +21,6 @@ from actors.broker.topology import AUDIT, DECISIONS, is_stream
 from actors.broker.transport import Connection, Consumer, Delivery, Message, PublishResult
 from actors.worker import ticks
 from actors.worker.journal.records import MARKER, RECORD
-
-T = TypeVar("T")
 
 KINDS = ("marker", "write", "record", "output", "audit", "tick", "acknowledge")
 """`write` is any journal record; `record` is one that includes deliveries."""
@@ -41,7 +39,7 @@ class _Injector:
         self._point = point
         self._left = point.number
 
-    async def intercept(self, kinds: set[str], call: Awaitable[T]) -> T:
+    async def intercept[T](self, kinds: set[str], call: Awaitable[T]) -> T:
         is_target = False
         if self._point.kind in kinds:  # Count before awaiting, because calls can overlap.
             self._left -= 1

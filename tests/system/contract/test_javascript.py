@@ -1,7 +1,5 @@
 """Check the contract with Ajv, the AsyncAPI parser and the CloudEvents SDK for JavaScript."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """A private node with the configuration, the definitions and the passwords of a deployment."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Parsers for the files in `deploy/`."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Check that PromQL queries use only metrics and labels that the service exports."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple

@@ -4,8 +4,6 @@ One worker drains a backlog on a private node configured from `deploy/rabbitmq`.
 turns, the player disconnects and reconnects before acting.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

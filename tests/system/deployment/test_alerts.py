@@ -1,7 +1,5 @@
 """The Prometheus alerts fire correctly, use exported metrics and have runbooks."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Test rabbitmq.conf, definitions.json and passwords.py."""
 
-from __future__ import annotations
-
 import json
 import re
 import stat

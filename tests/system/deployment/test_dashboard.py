@@ -1,7 +1,5 @@
 """The Grafana dashboard has valid queries, alert links and layout."""
 
-from __future__ import annotations
-
 import json
 import re
 from itertools import combinations

@@ -1,7 +1,5 @@
 """The files in `deploy/` are consistent with the service and with each other."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Test the Dockerfile by reproducing its steps without Docker."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import sys
@@ -72,7 +70,7 @@ def test_runs_as_non_root() -> None:
 
 def test_stages_share_a_base_image() -> None:
     (base,) = [argument for instruction, argument in dockerfile() if instruction == "ARG"]
-    assert base.startswith("PYTHON=python:3.14-")
+    assert base.startswith("PYTHON=python:3.15-")
     stages = [
         argument.split()[0] for instruction, argument in dockerfile() if instruction == "FROM"
     ]

@@ -1,7 +1,5 @@
 """The commands in the alert runbooks work as described."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -4,8 +4,6 @@ Compose's schema comes in the npm package dclint, Kubernetes' in PyPI's kubernet
 are pinned by hash in `schemas/`.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 import sys

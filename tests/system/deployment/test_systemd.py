@@ -1,7 +1,5 @@
 """Check the systemd unit with `systemd-analyze`."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

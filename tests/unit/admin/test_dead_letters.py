@@ -1,7 +1,5 @@
 """Reading dead letters on the in-memory broker."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Any

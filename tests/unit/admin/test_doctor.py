@@ -1,7 +1,5 @@
 """The `doctor` check of policies, on the in-memory broker."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Creating, checking and recreating the topology."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

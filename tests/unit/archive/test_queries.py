@@ -1,7 +1,5 @@
 """Archive queries, the report and the `explain` command."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Behaviour shared by all commands: early Ctrl-C, invalid options and output failures."""
 
-from __future__ import annotations
-
 import errno
 import os
 import re

@@ -1,7 +1,5 @@
 """Output and exit statuses of the commands that need no running broker."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

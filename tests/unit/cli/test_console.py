@@ -1,7 +1,5 @@
 """The settings and start-up errors of `seatwarden console` and `demo --console`."""
 
-from __future__ import annotations
-
 import os
 import pty
 import socket

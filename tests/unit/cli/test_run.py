@@ -1,7 +1,5 @@
 """The worker process: policy reloading and event loop selection."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import subprocess

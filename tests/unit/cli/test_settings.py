@@ -1,7 +1,5 @@
 """Reading the broker password from a file."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 

@@ -50,7 +50,7 @@ async def test_shared_cases() -> None:
         for case in cases():
             try:
                 await make_call(engine, gateway, case)
-            except (TypeError, ValueError):
+            except TypeError, ValueError:
                 is_accepted = False
             else:
                 is_accepted = True

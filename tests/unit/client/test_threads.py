@@ -140,7 +140,7 @@ def test_every_public_method_is_classified() -> None:
     methods = set()
     for cls in (Engine, Gateway, Turn, Session):
         for name, member in inspect.getmembers(cls):
-            # Python 3.14 generates `__annotate_func__` from the annotations of a class.
+            # Python generates `__annotate_func__` from the annotations of a class.
             is_special = name.endswith("__") and name not in {"__init__", "__annotate_func__"}
             is_public = is_special or not name.startswith("_")
             has_setter = isinstance(member, property) and member.fset is not None

@@ -1,7 +1,5 @@
 """Consoles on the in-memory broker."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Host and origin rules, sessions and rate limiting."""
 
-from __future__ import annotations
-
 import pytest
 import structlog
 

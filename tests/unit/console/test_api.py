@@ -1,7 +1,5 @@
 """Request validation and the event stream."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

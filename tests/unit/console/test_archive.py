@@ -1,7 +1,5 @@
 """Statistics and the report, and the console without an archive or without a broker."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import tracemalloc

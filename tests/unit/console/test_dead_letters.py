@@ -1,7 +1,5 @@
 """Listing dead letters."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
 from unittest.mock import AsyncMock

@@ -1,7 +1,5 @@
 """Which diagram the console serves."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """What the console says while it cannot know."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Rebuilding a shard's state from its journal."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from functools import partialmethod

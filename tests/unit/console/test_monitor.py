@@ -1,7 +1,5 @@
 """Following the service through failovers, new shards and broker failures."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import json

@@ -3,8 +3,6 @@
 A `sole` session replaces the player's other sessions.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

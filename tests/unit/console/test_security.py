@@ -1,7 +1,5 @@
 """Authentication, CSRF protection and security headers over HTTP."""
 
-from __future__ import annotations
-
 import asyncio
 from urllib.parse import urlencode, urlsplit
 

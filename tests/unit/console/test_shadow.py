@@ -1,7 +1,5 @@
 """The shadow mode report, from a backend's events through a worker to the CLI and the console."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections import Counter

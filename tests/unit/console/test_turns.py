@@ -1,7 +1,5 @@
 """Turn lookup and pagination."""
 
-from __future__ import annotations
-
 from typing import Any
 from urllib.parse import urlencode
 

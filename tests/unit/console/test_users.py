@@ -1,7 +1,5 @@
 """Named users from an authenticating proxy, and the log of their lookups."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import pytest

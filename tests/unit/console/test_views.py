@@ -1,7 +1,5 @@
 """The data of the Overview and Statechart pages."""
 
-from __future__ import annotations
-
 from actors.console import views
 from statecharts.base.time import SECOND
 from tests.support.console.client import Client, in_state, is_loaded

@@ -1,7 +1,5 @@
 """The AsyncAPI document matches the broker topology."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

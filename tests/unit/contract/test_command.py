@@ -1,7 +1,5 @@
 """The `seatwarden schema` command."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The documented examples match their schemas and the behaviour of a shard."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The input schemas and the decoder accept the same events, apart from `EXTRA_CONSTRAINTS`."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """Outputs match their schemas, and the schemas are complete and strict."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from functools import cache

@@ -1,7 +1,5 @@
 """The JSON examples in the protocol reference are valid."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Interoperability with the CloudEvents SDK for Python."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from datetime import datetime

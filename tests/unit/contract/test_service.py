@@ -1,7 +1,5 @@
 """Run the documented examples through a worker on the in-memory broker."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

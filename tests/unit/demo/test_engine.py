@@ -1,7 +1,5 @@
 """The demo's simulated backend, in virtual time."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter, defaultdict
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Replay of recorded hands, with PokerKit as the reference for call amounts."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """The demo on the in-memory broker, in accelerated time."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections import defaultdict

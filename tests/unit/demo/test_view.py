@@ -1,7 +1,5 @@
 """The demo's output and command line."""
 
-from __future__ import annotations
-
 import io
 import json
 import random

@@ -3,8 +3,6 @@
 A `sole` session replaces the player's other sessions.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """The layout and content of `explain`'s output for a turn."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from io import StringIO

@@ -1,7 +1,5 @@
 """The answer says why a grace period had its length."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

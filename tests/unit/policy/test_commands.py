@@ -1,7 +1,5 @@
 """The `seatwarden policy` commands, the key reference and the guide's examples."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Reading policy files: size limits, YAML features and value errors."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

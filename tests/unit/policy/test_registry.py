@@ -1,7 +1,5 @@
 """Loading custom policies from a folder."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

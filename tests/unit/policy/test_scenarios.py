@@ -1,7 +1,5 @@
 """The bundled scenarios and the scenario file format."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Validation of policy keys, their combinations and their defaults."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Gateway heartbeats: cost, ordering and limits. See also `heartbeats.yaml`."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Disconnects and reconnects that are reported after the turn has timed out."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Different outputs have different ids, even if an engine reuses its own."""
 
-from __future__ import annotations
-
 from statecharts.messages.outputs import DecisionMade
 from tests.support.timelines import DECISION_APPLIED, FREE_CHECK, ShardDriver, TimedEvent
 

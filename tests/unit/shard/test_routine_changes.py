@@ -1,7 +1,5 @@
 """Which state changes are published by default."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

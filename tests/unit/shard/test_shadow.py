@@ -1,7 +1,5 @@
 """Comparisons of an engine's own timeouts with the policy."""
 
-from __future__ import annotations
-
 from itertools import product
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Recording timelines and encoding them for the audit stream."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from typing import Any

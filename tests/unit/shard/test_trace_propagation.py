@@ -1,7 +1,5 @@
 """Outputs carry the trace context of their turn, also after a restart."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from typing import Any

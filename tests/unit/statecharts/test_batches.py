@@ -1,7 +1,5 @@
 """Detecting, splitting and decoding batches."""
 
-from __future__ import annotations
-
 import pytest
 
 from statecharts.messages import events

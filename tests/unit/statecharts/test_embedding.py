@@ -1,7 +1,5 @@
 """The public API of `statecharts` and the examples in its README."""
 
-from __future__ import annotations
-
 import doctest
 import re
 from pathlib import Path

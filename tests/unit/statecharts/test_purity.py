@@ -1,7 +1,5 @@
 """The `statecharts` package uses no clock, I/O, randomness or concurrency."""
 
-from __future__ import annotations
-
 import ast
 from pathlib import Path
 

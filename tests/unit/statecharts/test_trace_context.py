@@ -1,7 +1,5 @@
 """Parsing W3C Trace Context. An invalid context is dropped without refusing the event."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

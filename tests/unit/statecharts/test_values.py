@@ -1,7 +1,5 @@
 """Timestamps, amounts, routing keys and policy loading."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Batch messages: each event is processed separately and exactly once."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """The worker's health endpoints."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 from contextlib import ExitStack, closing, suppress

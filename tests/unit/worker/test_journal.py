@@ -3,8 +3,6 @@
 A marker is the journal message with which a new owner starts an epoch and fences earlier owners.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import random

@@ -3,8 +3,6 @@
 The buffer is a short wait for delayed events before the grace period.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -51,7 +51,7 @@ async def test_second_cancellation_interrupts_the_cleanup() -> None:
 
 
 async def test_task_group_that_fails_after_its_body_is_no_cancellation() -> None:
-    """A lease can end so in a handover. Python 3.11 then leaves `Task.cancelling` raised."""
+    """A lease can end so in a handover. That is no cancellation of the caller."""
 
     async def fail_after_the_body() -> None:
         async with asyncio.TaskGroup() as tasks:

@@ -1,7 +1,5 @@
 """End-to-end behavior of a worker on the in-memory broker, in virtual time."""
 
-from __future__ import annotations
-
 import asyncio
 from itertools import takewhile
 

@@ -51,7 +51,7 @@ class Backend:
         """Run a callback in the task or thread that is waiting for the client's current call."""
         return await self.call(function, *args)
 
-    async def run_work(self, work: "Work", function: Callable[..., object], *args: object) -> None:
+    async def run_work(self, work: Work, function: Callable[..., object], *args: object) -> None:
         """Run a table's loop or `on_outcome`, so that `find_calling_work` can recognize it."""
         task = asyncio.current_task()
         self._work[task] = work
@@ -61,7 +61,7 @@ class Backend:
         finally:
             del self._work[task]
 
-    def find_calling_work(self) -> "Work | None":
+    def find_calling_work(self) -> Work | None:
         """Return the work whose own task or thread has made the client's current call, if any.
 
         A task that the work has created does not count: nothing shows whether the work awaits it.

@@ -129,7 +129,7 @@ def _prepare_url(url: str) -> str:
     try:
         parts = urlsplit(url)
         valid = parts.scheme in ("amqp", "amqps") and bool(parts.hostname) and parts.port != 0
-    except (ValueError, AttributeError):  # The error's text can contain part of the password.
+    except ValueError, AttributeError:  # The error's text can contain part of the password.
         valid = False
     if not valid:
         raise ValueError(

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Generator
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Literal, TypeVar
+from typing import TYPE_CHECKING, Any, Literal
 
 from seatwarden_client import events
 from seatwarden_client._open_turn import OpenTurn
@@ -15,7 +15,6 @@ from seatwarden_client.errors import ClientError
 if TYPE_CHECKING:
     from seatwarden_client.engine import Engine
 
-_T = TypeVar("_T")
 
 SKIPPED_TURN_SECONDS = 0.01
 """How long a turn that was never started takes to fail.
@@ -36,7 +35,7 @@ class Turn:
         event: The event that started the turn.
     """
 
-    def __init__(self, engine: "Engine", turns: OpenTurns, state: OpenTurn) -> None:
+    def __init__(self, engine: Engine, turns: OpenTurns, state: OpenTurn) -> None:
         self.event: events.TurnStarted = state.event
         self._engine = engine
         self._turns = turns
@@ -77,7 +76,7 @@ class Turn:
         await self.wait()
         return await self._wait_for(self._state.bank_used_ms)
 
-    async def _wait_for(self, result: asyncio.Future[_T]) -> _T:
+    async def _wait_for[T](self, result: asyncio.Future[T]) -> T:
         if not result.done():  # Any thread may read a result that is already known.
             self._engine._check_loop()  # noqa: SLF001 - same package
         return await asyncio.shield(result)
@@ -196,7 +195,7 @@ class TableClosing(asyncio.Task[str]):
 class TableRun:
     """The handle that `Engine.run_table` returns. You may ignore it."""
 
-    def __init__(self, engine: "Engine", loop: TableLoop) -> None:
+    def __init__(self, engine: Engine, loop: TableLoop) -> None:
         self._engine = engine
         self._loop = loop
 

@@ -60,7 +60,7 @@ class Table:
     """
 
     def __init__(
-        self, table_id: str, publisher: Publisher, on_idle: Callable[["Table"], None]
+        self, table_id: str, publisher: Publisher, on_idle: Callable[[Table], None]
     ) -> None:
         self.id = table_id
         self.state = State.STOPPED

@@ -3,13 +3,12 @@
 import asyncio
 from collections.abc import AsyncIterator, Coroutine
 from contextlib import asynccontextmanager
-from typing import Any, TypeVar
+from typing import Any
 
 TIMEOUT_STEP_SECONDS = 0.1
-_T = TypeVar("_T")
 
 
-def start_task(coroutine: Coroutine[Any, Any, _T]) -> asyncio.Task[_T]:
+def start_task[T](coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
     """Create a task that runs only after its creator has yielded, whatever the loop's task factory.
 
     `asyncio.eager_task_factory` would run the task at once. `Consumer._handle_table` would then end
@@ -56,7 +55,7 @@ class Tasks:
     def __init__(self) -> None:
         self._running: set[asyncio.Task[Any]] = set()
 
-    def start(self, coroutine: Coroutine[Any, Any, _T]) -> asyncio.Task[_T]:
+    def start[T](self, coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         """Run a coroutine."""
         task = start_task(coroutine)
         self._running.add(task)
@@ -89,9 +88,9 @@ def raise_if_cancelled() -> None:
 def reraise_cancellation(error: BaseException) -> None:
     """Raise `CancelledError` if a callback ended because the current task was cancelled.
 
-    This checks the callback's error as well as the task. Before Python 3.13, a `TaskGroup` that
-    fails in the callback leaves the task marked as cancelled. If that mark were enough, the task
-    would end, and the callback would never be called again.
+    This checks the callback's error as well as the task. A callback that cancels its own task for
+    a timeout can leave the task marked as cancelled. If that mark were enough, the task would end,
+    and the callback would never be called again.
     """
     if isinstance(error, asyncio.CancelledError):
         raise_if_cancelled()

@@ -18,14 +18,13 @@ from functools import cache, partial
 from importlib import import_module
 from inspect import iscoroutine, iscoroutinefunction
 from queue import Empty, SimpleQueue
-from typing import Any, TypeAlias, TypeVar
+from typing import Any
 
 from seatwarden_client._backend import Backend, report_failure
 from seatwarden_client._log import log
 from seatwarden_client._work import Work
 from seatwarden_client.errors import ClientClosedError, ClientError
 
-_T = TypeVar("_T")
 _WAIT_SECONDS = 3600
 _STOP_SECONDS = 2
 _SESSION_WAIT_SECONDS = 2
@@ -34,7 +33,7 @@ _POLL_SECONDS = 0.001
 KEPT_THREADS = 32
 """How many idle threads never end, because it may be impossible to start a thread later.
 
-That happens under a limit on threads, and in Python 3.12.0 to 3.12.2 once the main thread returns.
+That happens under a limit on threads.
 """
 
 IDLE_SECONDS = 10
@@ -44,7 +43,7 @@ Do not limit the number of idle threads instead. Pings can come in a burst each 
 their threads each time would delay the heartbeats.
 """
 
-_Jobs: TypeAlias = "SimpleQueue[Callable[[], None] | None]"
+type _Jobs = SimpleQueue[Callable[[], None] | None]
 """The queue on which one thread waits for its next job. `None` ends the thread."""
 
 
@@ -372,13 +371,13 @@ class Loop:
         with suppress(RuntimeError):  # The loop has closed.
             self._loop.call_soon_threadsafe(function)
 
-    def call(self, function: Callable[[], Awaitable[_T]]) -> _T:
+    def call[T](self, function: Callable[[], Awaitable[T]]) -> T:
         """Await a function's result on the loop, and block the caller until it is ready."""
         if os.getpid() != self._pid:
             raise ClientClosedError("the client was started before the fork; start it afterwards")
         self.check_caller()
         waiter = _Waiter()
-        task: asyncio.Future[_T] | None = None
+        task: asyncio.Future[T] | None = None
 
         def begin() -> None:
             nonlocal task
@@ -386,7 +385,7 @@ class Loop:
             self._threads.waiters[task] = waiter
             task.add_done_callback(finish)
 
-        def finish(task: asyncio.Future[_T]) -> None:
+        def finish(task: asyncio.Future[T]) -> None:
             del self._threads.waiters[task]
             if not task.cancelled():
                 # Mark the exception as retrieved. If `stop` has already woken the caller, nothing
@@ -412,10 +411,10 @@ class Loop:
             raise ClientClosedError("the client is closed")
         return task.result()
 
-    def run(self, function: Callable[..., _T], /, *args: object, **options: object) -> _T:
+    def run[T](self, function: Callable[..., T], /, *args: object, **options: object) -> T:
         """Call a function on the loop, and return its result."""
 
-        async def call() -> _T:
+        async def call() -> T:
             return function(*args, **options)
 
         return self.call(call)

@@ -40,7 +40,7 @@ class Lane:
         self.lock = asyncio.Lock()
         self.awaited: list[Lane] = []
 
-    def is_waiting_for(self, other: "Lane") -> bool:
+    def is_waiting_for(self, other: Lane) -> bool:
         """Return whether this lane cannot go on before another, which may be this lane itself."""
         return self is other or any(each.is_waiting_for(other) for each in self.awaited)
 

@@ -3,8 +3,6 @@
 One `seatwarden dev` process serves the whole session. Each test gets a new virtual host and worker.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import os

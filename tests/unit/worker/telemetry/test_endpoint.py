@@ -1,7 +1,5 @@
 """The health endpoint's listen address."""
 
-from __future__ import annotations
-
 import socket
 
 import pytest

@@ -1,7 +1,5 @@
 """Log formatting and the escaping of untrusted values."""
 
-from __future__ import annotations
-
 import json
 import logging
 import sys

@@ -8,13 +8,10 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import asdict
-from typing import TypeVar
 
 from game import Hand, deal
 
 from seatwarden_client import BettingTurn, Outcome
-
-T = TypeVar("T")
 
 PATH = "room.db"
 FIRST_BANK_MS = 10_000
@@ -85,7 +82,7 @@ async def save_turn(event: BettingTurn, outcome: Outcome, used_ms: int, hand: Ha
     await transact(save)
 
 
-async def transact(work: Callable[[sqlite3.Connection], T]) -> T:
+async def transact[T](work: Callable[[sqlite3.Connection], T]) -> T:
     """Run a transaction in another thread, and repeat it until it succeeds."""
 
     def attempt() -> T:

@@ -51,7 +51,7 @@ class Hand:
         """What the player may do in this turn."""
         return ["call", "fold"] if self.to_call else ["check", "fold"]
 
-    def after(self, action: str | None) -> "Hand":
+    def after(self, action: str | None) -> Hand:
         """Return this hand after an action, or the next hand if the action ends this one."""
         if action == "call":
             return replace(self, seat=1 - self.seat, contributions=[BIG_BLIND, BIG_BLIND])
