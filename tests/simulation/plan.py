@@ -54,6 +54,7 @@ SIZES = {
     "actors.broker.topology.SEGMENT_BYTES": 2000,
     "actors.broker.streams.PREFETCH": 4,
     "actors.worker.outbox.outbox.MAX_UNCONFIRMED": 3,
+    "actors.worker.outbox.lanes.GATEWAY_WINDOW": 1,
     "actors.worker.outbox.lanes.MAX_WINDOW": 2,
     "actors.worker.outbox.lanes.URGENT_WINDOW": 3,
 }

@@ -28,6 +28,8 @@ MAX_RECIPIENTS = 1024
 """How many engines and gateways that have asked are remembered. The others get single messages."""
 _KEY_PREFIX = f"{SeatChanged.name}."
 _NOBODY = routing_token(None)
+GATEWAY_BATCH_KEY = BATCH_KEY_PREFIX + _NOBODY
+"""The routing key of a batch for gateways, which it reaches through its `bcc`."""
 
 
 class ChangeBatcher:
@@ -94,23 +96,28 @@ class ChangeBatcher:
 
 
 def _build_batches(changes: dict[str, list[OutboxEntry]]) -> Iterator[OutboxEntry]:
-    # Recipients of the same changes share a message, as they would without batches.
+    # Gateways that get the same changes share a message, as they would without batches. An engine
+    # shares with none, because its batch may overtake the gateways' earlier ones (see `lanes`).
     shared: dict[tuple[int, ...], tuple[list[OutboxEntry], list[str]]] = {}
     for key, entries in changes.items():
-        numbers = tuple(entry.number for entry in entries)
-        _, keys = shared.setdefault(numbers, (entries, []))
-        keys.append(key)
+        if key.startswith(BATCH_KEY_PREFIX):
+            yield from _encode(entries, key)
+        else:
+            numbers = tuple(entry.number for entry in entries)
+            _, gateways = shared.setdefault(numbers, (entries, []))
+            gateways.append(key)
 
-    for entries, keys in shared.values():
-        engines = (key for key in keys if key.startswith(BATCH_KEY_PREFIX))
-        engine_key = next(engines, BATCH_KEY_PREFIX + _NOBODY)
-        gateways = tuple(key for key in keys if key != engine_key)
-        for part in _split(entries):
-            body = b"[%b]" % b",".join(entry.message.body for entry in part)
-            message = Message(
-                DECISIONS, engine_key, body, batches.CONTENT_TYPE, mandatory=False, bcc=gateways
-            )
-            yield OutboxEntry(part[0].number, message)
+    for entries, gateways in shared.values():
+        yield from _encode(entries, GATEWAY_BATCH_KEY, tuple(gateways))
+
+
+def _encode(
+    entries: list[OutboxEntry], key: str, gateways: tuple[str, ...] = ()
+) -> Iterator[OutboxEntry]:
+    for part in _split(entries):
+        body = b"[%b]" % b",".join(entry.message.body for entry in part)
+        message = Message(DECISIONS, key, body, batches.CONTENT_TYPE, mandatory=False, bcc=gateways)
+        yield OutboxEntry(part[0].number, message)
 
 
 def _split(entries: list[OutboxEntry]) -> Iterator[list[OutboxEntry]]:

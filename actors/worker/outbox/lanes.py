@@ -5,8 +5,9 @@ A message is added to a lane by `put`, is *in flight* once `take` has returned i
 
 Messages are sent in commit order, with a limited number in flight. An *urgent* message, which is a
 decision or a rerouted event, may overtake the others, so that countdowns cannot delay a decision.
-A batch of changes ranks next, so that the single copies for observers cannot delay it. No message
-overtakes the first attempt of one that ranks higher.
+An engine's batch of changes ranks next, because the engine needs it to charge a time bank. Then
+come the gateways' batches, and last the single copies for observers. No message overtakes the first
+attempt of one that ranks higher.
 """
 
 import asyncio
@@ -18,12 +19,19 @@ from itertools import chain
 from operator import attrgetter
 
 from actors.broker.transport import Message
+from actors.worker.outbox.changes import GATEWAY_BATCH_KEY
 from actors.worker.outbox.routing import REFUSAL_LANES, is_change_batch, is_urgent
 
 URGENT_WINDOW = 128
 """The most urgent messages in flight per lane, and also the most batches of changes."""
 MAX_WINDOW = 16
 """The most other messages in flight. They compete with ticks and commits for the event loop."""
+GATEWAY_WINDOW = 4
+"""The most batches for gateways in flight while decisions follow.
+
+With 20 gateways, each commit of a storm has one message of decisions and 21 batches. A channel
+sends in order, so later decisions wait for every batch in flight.
+"""
 REFUSAL_WINDOW = 2
 """The most refusals or dead letters in flight. Any publisher can cause any number of them."""
 
@@ -99,9 +107,11 @@ class Lane:
         """The tasks that wait for the confirms of the messages in flight."""
         self._urgent = _SendQueue(URGENT_WINDOW)
         self._batches = _SendQueue(URGENT_WINDOW)
+        self._gateway_batches = _SendQueue(URGENT_WINDOW)
         self._others = _SendQueue(REFUSAL_WINDOW if name in REFUSAL_LANES else MAX_WINDOW)
         self._retries = _SendQueue(MAX_WINDOW)
-        self._queues = (self._urgent, self._batches, self._others, self._retries)
+        self._first_attempts = (self._urgent, self._batches, self._gateway_batches, self._others)
+        self._queues = (*self._first_attempts, self._retries)
 
     def __len__(self) -> int:
         return len(self.failed) + sum(len(queue) for queue in self._queues)
@@ -114,12 +124,14 @@ class Lane:
     @property
     def has_first_attempts(self) -> bool:
         """Whether any message is waiting for its first attempt, or for the answer to it."""
-        return bool(self._urgent or self._batches or self._others)
+        return any(self._first_attempts)
 
     def put(self, copy: Copy) -> None:
         """Queue a message for its first attempt."""
         if is_urgent(copy.message):
             self._urgent.waiting.append(copy)
+        elif copy.message.routing_key == GATEWAY_BATCH_KEY:
+            self._gateway_batches.waiting.append(copy)
         elif is_change_batch(copy.message):
             self._batches.waiting.append(copy)
         else:
@@ -131,15 +143,12 @@ class Lane:
         Retries are returned even with `only_urgent`. They may be decisions, and if they waited, the
         lane would seem to have stalled. So are batches of changes, or countdowns would go blank.
         """
-        copies = self._urgent.take()
-        next_urgent = self._urgent.next_number
-        if only_urgent:
-            # With 20 gateways, each commit of a storm has one message of decisions and 21 batches.
-            # A channel sends in order, so later decisions would wait for every batch in flight.
-            copies += self._batches.take(before=next_urgent, max_window=MAX_WINDOW)
-        else:
-            copies += self._batches.take(before=next_urgent)
-            copies += self._others.take(before=min(next_urgent, self._batches.next_number))
+        windows = (math.inf, MAX_WINDOW, GATEWAY_WINDOW, 0) if only_urgent else 4 * (math.inf,)
+        copies = []
+        before = math.inf
+        for queue, window in zip(self._first_attempts, windows, strict=True):
+            copies += queue.take(before, window)
+            before = min(before, queue.next_number)
         copies += self._retries.take()
         return sorted(copies, key=attrgetter("number"))
 
@@ -155,7 +164,7 @@ class Lane:
 
     def first_attempts_in_flight(self) -> Iterator[Copy]:
         """Return the messages that have been sent once and are not answered yet."""
-        return chain(self._urgent.in_flight, self._batches.in_flight, self._others.in_flight)
+        return chain.from_iterable(queue.in_flight for queue in self._first_attempts)
 
     def sent(self) -> Iterator[Copy]:
         """Yield the messages that have been sent at least once."""
@@ -166,7 +175,7 @@ class Lane:
 
     def clear(self) -> list[Copy]:
         """Stop waiting for confirms, and remove and return all messages in order."""
-        waiting = chain(self._urgent.waiting, self._batches.waiting, self._others.waiting)
+        waiting = chain.from_iterable(queue.waiting for queue in self._first_attempts)
         copies = [*self.sent(), *waiting]
         for task in self.tasks:
             task.cancel()

@@ -12,7 +12,7 @@ import pytest
 from actors.broker.topology import AUDIT, DEAD_LETTER_EXCHANGE, DECISIONS, ENGINE_EVENTS
 from actors.broker.transport import Message, PublishResult
 from actors.worker.outbox.changes import ChangeBatcher
-from actors.worker.outbox.lanes import MAX_WINDOW, URGENT_WINDOW, Copy, Lane
+from actors.worker.outbox.lanes import GATEWAY_WINDOW, MAX_WINDOW, URGENT_WINDOW, Copy, Lane
 from actors.worker.outbox.outbox import MAX_REFUSALS, Outbox
 from actors.worker.storm import LULL, Storm
 from actors.worker.telemetry.metrics import Metrics
@@ -24,6 +24,7 @@ DECISION = Message(DECISIONS, "decision.made.t1", json.dumps({"time": to_rfc3339
 REROUTED = Message(ENGINE_EVENTS, "55", b"{}")
 COUNTDOWN = Message(DECISIONS, "seat.changed.t1", b"{}")
 BATCH = Message(DECISIONS, "seat.changes.%.%.%", b"[{}]", bcc=("gateway.a",))
+ENGINE_BATCH = Message(DECISIONS, "seat.changes.%.%.a", b"[{}]")
 RECORD = Message("", AUDIT, b"")
 REFUSAL = [Message(DECISIONS, "event.refused.t1", b"{}"), Message(DEAD_LETTER_EXCHANGE, "", b"1")]
 
@@ -102,12 +103,13 @@ async def test_storm_lets_few_batches_into_the_channel_ahead_of_its_decisions(
     slow.storm.record_decisions(START, has_more=True)
     published = []
     for _ in range(10):
-        published += await slow.commit([DECISION, *20 * [BATCH]])
+        published += await slow.commit([DECISION, *20 * [BATCH], ENGINE_BATCH])
     assert published.count(DECISION) == 10
-    assert published.count(BATCH) == MAX_WINDOW
+    assert published.count(ENGINE_BATCH) == 10
+    assert published.count(BATCH) == GATEWAY_WINDOW
 
     slow.confirming.set()
-    for _ in range(10):
+    for _ in range(200 // GATEWAY_WINDOW):
         published += await slow.commit([])
     assert published.count(BATCH) == 200
 
