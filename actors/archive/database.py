@@ -159,9 +159,10 @@ class Archive:
         """
         if self._revision() == REVISION:
             return
+        settings = config.Config()  # This imports Alembic, which is too slow to do under a lock.
+        settings.set_main_option("script_location", "actors.archive:migrations")
         with _MIGRATION_LOCK, self.write() as connection:
-            settings = config.Config(attributes={"connection": connection})
-            settings.set_main_option("script_location", "actors.archive:migrations")
+            settings.attributes["connection"] = connection
             command.upgrade(settings, "head")
             stories.add_older(connection, stories.read_older(connection))
             # Grant the archiver its write access table by table. The roles get SELECT through

@@ -39,7 +39,7 @@ def run_tool(program: str | Path, *arguments: str | Path, cwd: Path | None = Non
     installed, the test is skipped, or fails if `CI=true`.
     """
     if isinstance(program, str):
-        require_program(program, "tools")
+        require_program(program, "node" if program in {"node", "npm"} else "tools")
     environment = {
         name: value
         for name, value in os.environ.items()

@@ -23,11 +23,11 @@ from actors.worker.outbox.changes import GATEWAY_BATCH_KEY
 from actors.worker.outbox.routing import REFUSAL_LANES, is_change_batch, is_urgent
 
 URGENT_WINDOW = 128
-"""The most urgent messages in flight per lane, and also the most batches of changes."""
+"""The most urgent messages in flight per lane, and also the most batches of each kind."""
 MAX_WINDOW = 16
 """The most other messages in flight. They compete with ticks and commits for the event loop."""
 GATEWAY_WINDOW = 4
-"""The most batches for gateways in flight while decisions follow.
+"""The most batches for gateways in flight during a storm, or while decisions follow.
 
 With 20 gateways, each commit of a storm has one message of decisions and 21 batches. A channel
 sends in order, so later decisions wait for every batch in flight.

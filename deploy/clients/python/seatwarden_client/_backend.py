@@ -3,10 +3,8 @@
 import asyncio
 from collections.abc import Callable, Hashable
 from inspect import isawaitable
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from seatwarden_client._work import Work
+lazy from seatwarden_client._work import Work  # That module imports this one.
 
 failure_listeners: list[Callable[[BaseException], None]] = []
 """Functions that get every error of a callback. The client only logs most of those errors, so the

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Generator
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal
 
 from seatwarden_client import events
 from seatwarden_client._open_turn import OpenTurn
@@ -11,10 +11,7 @@ from seatwarden_client._outcome import CANCELLED, Outcome
 from seatwarden_client._turns import OpenTurns
 from seatwarden_client._work import Call, TableLoop
 from seatwarden_client.errors import ClientError
-
-if TYPE_CHECKING:
-    from seatwarden_client.engine import Engine
-
+lazy from seatwarden_client.engine import Engine  # That module imports this one.
 
 SKIPPED_TURN_SECONDS = 0.01
 """How long a turn that was never started takes to fail.
