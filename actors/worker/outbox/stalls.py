@@ -16,7 +16,11 @@ CHECK_INTERVAL = TICK_INTERVAL // 2
 Checking at every tick would be too often, because every deadline has a tick of its own.
 """
 STALL_AFTER = 1500 * MILLISECOND
-"""A lane is stalled once a message that it has sent stays unconfirmed for longer than this."""
+"""A lane is stalled once a message that it has sent stays unconfirmed for longer than this.
+
+Uptime advances in steps, so the wait counts from the last tick before the message was sent. It can
+therefore seem up to `TICK_INTERVAL` longer than it was.
+"""
 DROP_AFTER = 90 * SECOND
 """The age at which a stalled lane drops an output.
 
