@@ -17,12 +17,9 @@ from actors.broker.memory import MemoryConnection
 from actors.broker.topology import PROBE_TYPE, Layout
 from actors.broker.transport import ConnectionLostError, Delivery, Message
 from actors.worker.lease import Lease
-from actors.worker.outbox.stalls import STALL_AFTER
 from actors.worker.readiness import WorkerAbortedError
 from actors.worker.ticks import TICK_TYPE
 from actors.worker.worker import Worker
-from statecharts.base.time import SECOND
-from statecharts.model.context import TICK_INTERVAL
 from tests.simulation.loop import LoopClock, SimLoop, SimTask, process_context
 from tests.simulation.network import SimBroker, SimConnection, SimTransport
 from tests.simulation.plan import REPLACEMENT, START, Plan
@@ -142,11 +139,8 @@ class World:
         """Return whether a fault lets a tick be confirmed while an output is overdue."""
         if self.faults["leaderless-backend"]:
             return True
-        # On the slowest network, an ordinary confirm can take long enough (see `STALL_AFTER`).
-        _, max_latency = self.plan.latency
-        if 2 * max_latency * SECOND > STALL_AFTER - TICK_INTERVAL:
-            return True
         # Held confirms leave together, but on two connections, so a tick's can arrive first.
+        _, max_latency = self.plan.latency
         return self.loop.time() - self.broker.confirms_released_at < max_latency
 
     # -- Finishing a run

@@ -260,7 +260,7 @@ class Outbox:
         """Publish one message on its lane's channel, and wait for the broker's answer."""
         loop = asyncio.get_running_loop()
         started = loop.time()
-        copy.sent_at = min(copy.sent_at, self._stalls.uptime)
+        copy.sent_at = min(copy.sent_at, self._stalls.uptime_at(self._clock.now()))
         copy.position = next(self._publisher.positions)
 
         if lane == AUDIT:

@@ -16,11 +16,7 @@ CHECK_INTERVAL = TICK_INTERVAL // 2
 Checking at every tick would be too often, because every deadline has a tick of its own.
 """
 STALL_AFTER = 1500 * MILLISECOND
-"""A lane is stalled once a message that it has sent stays unconfirmed for longer than this.
-
-Uptime advances in steps, so the wait counts from the last tick before the message was sent. It can
-therefore seem up to `TICK_INTERVAL` longer than it was.
-"""
+"""A lane is stalled once a message that it has sent stays unconfirmed for longer than this."""
 DROP_AFTER = 90 * SECOND
 """The age at which a stalled lane drops an output.
 
@@ -41,10 +37,18 @@ class StallDetector:
         self._next_check = 0
         self._isolated_until = 0
 
+    def uptime_at(self, now: int) -> int:
+        """Return what `uptime` would be if a tick were confirmed now.
+
+        A message's wait must start from this. If it started from the last tick, a message that was
+        sent just before the next one would seem to have waited for a whole `TICK_INTERVAL`.
+        """
+        elapsed = max(0, now - self._last_tick)
+        return self.uptime + min(elapsed, TICK_INTERVAL)
+
     def count_tick(self, now: int) -> bool:
         """Advance the uptime for a confirmed tick, and return whether a check is due."""
-        elapsed = max(0, now - self._last_tick)
-        self.uptime += min(elapsed, TICK_INTERVAL)
+        self.uptime = self.uptime_at(now)
         self._last_tick = now
         if self.uptime < self._next_check:
             return False
