@@ -9,7 +9,6 @@
 #   postgresql      Debian's package for root, otherwise from conda-forge
 #   browser         Chromium, Graphviz and a font with Arial's metrics
 #   node            Node.js and npm, from conda-forge
-#   go              Go and Go's AMQP library
 #   namespaces      iproute2 and nftables, for the tests that root can run in network namespaces
 #   promtool        Prometheus's checker, for the alert rules
 #   sqlite          SQLite's shell, for the guide's backup
@@ -152,12 +151,6 @@ for component; do
     node)
         has_node || conda_install node nodejs=26 ||
             missing "Node.js 26 or later" "install it, or install micromamba and run this again"
-        ;;
-    go)
-        require go golang-go
-        library=golang-github-rabbitmq-amqp091-go-dev
-        [ -d /usr/share/gocode/src/github.com/rabbitmq ] || apt_install $library ||
-            missing "Go's AMQP library" "install the package $library"
         ;;
     namespaces)
         [ "$(id -u)" = 0 ] || continue

@@ -7,7 +7,6 @@ The elapsed time is also reported, because it shows a command that waits.
 
 import asyncio
 import json
-import os
 import resource
 import secrets
 import shutil
@@ -43,9 +42,7 @@ from tests.bench.harness import (
 )
 from tests.bench.report import BenchmarkError, Result, show_progress
 from tests.support.archiver import simulated_records
-from tests.support.clients import CLIENTS
 from tests.support.postgres import Postgres, find_postgres
-from tests.system.clients.drivers import DEBIAN_GOPATH
 
 ENGINES = Path(__file__).with_name("engines")
 RECORDS_PER_MESSAGE = 20
@@ -317,14 +314,6 @@ def _install_engines(directory: Path) -> dict[str, Command]:
         engines["Node.js"] = ["node", install_node_program(ENGINES / "engine.mjs", directory)]
     else:
         show_progress("  skipping Node.js, which is not installed; run `tests/setup.sh node`")
-    if shutil.which("go") and (DEBIAN_GOPATH / "src/github.com/rabbitmq").is_dir():
-        sources = Path(shutil.copytree(CLIENTS / "go", directory / "go"))
-        shutil.copy(ENGINES / "main.go", sources)
-        variables = {**os.environ, "GO111MODULE": "off", "GOPATH": str(DEBIAN_GOPATH)}
-        _execute(["go", "build", "-o", "engine", "."], sources, variables)
-        engines["Go"] = [sources / "engine"]
-    else:
-        show_progress("  skipping Go, which is not installed; run `tests/setup.sh go`")
     return engines
 
 

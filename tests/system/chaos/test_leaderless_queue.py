@@ -26,13 +26,7 @@ from tests.support.rabbitmq.cluster import Cluster, clustered
 from tests.support.rabbitmq.proxy import Proxy
 from tests.support.service import Service
 from tests.system.chaos.plans import POLICY
-from tests.system.clients.drivers import (
-    GO_DRIVER,
-    GoBackend,
-    build_go,
-    go_backend,
-    install_node_driver,
-)
+from tests.system.clients.drivers import install_node_driver
 
 READER = "reader.decisions"
 STRANDED_TURNS = 200
@@ -176,12 +170,6 @@ async def play_node(javascript: Process) -> tuple[str, bool]:
             return turn["by"], bool(turn["connected"])
 
 
-async def play_go(go: GoBackend) -> tuple[str, bool]:
-    await go.start("go", connected=False)
-    outcome = await go.outcome("go")
-    return outcome["by"], outcome["rule"] == "turn-timeout"
-
-
 async def keep_playing(play: Callable[[], Awaitable[tuple[str, bool]]], end: float) -> str:
     """Return what ended the last turn: a fallback, or a connected player's decision."""
     while True:
@@ -191,15 +179,15 @@ async def keep_playing(play: Callable[[], Awaitable[tuple[str, bool]]], end: flo
 
 
 async def test_clients_that_reconnect_still_publish_and_query(
-    cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    cluster: Cluster, tmp_path: Path
 ) -> None:
     """A player counts as connected only if their gateway has restated the session."""
 
     async def expect_decisions(seconds: float) -> None:
-        plays = partial(play_python, python), partial(play_node, javascript), partial(play_go, go)
+        plays = partial(play_python, python), partial(play_node, javascript)
         end = time.time() + seconds
         endings = await asyncio.gather(*(keep_playing(play, end) for play in plays))
-        assert endings == ["decision"] * 3
+        assert endings == ["decision"] * 2
 
     async def consumed_queues() -> set[str]:
         listed = await asyncio.to_thread(node.ctl, "list_consumers", "queue_name")
@@ -207,7 +195,6 @@ async def test_clients_that_reconnect_still_publish_and_query(
 
     node, _, lost = cluster.nodes
     node_driver = install_node_driver(tmp_path)
-    go_driver = build_go(GO_DRIVER, tmp_path, monkeypatch)
     async with AsyncExitStack() as stack:
         settings = {"SEATWARDEN_POLICY": str(POLICY), "SEATWARDEN_SHARDS": "2"}
         worker = await stack.enter_async_context(Service(node.url, settings))
@@ -222,10 +209,9 @@ async def test_clients_that_reconnect_still_publish_and_query(
         )
         stack.push_async_callback(javascript.communicate)
         stack.callback(javascript.kill)
-        go = await stack.enter_async_context(go_backend(go_driver, [url, url], "go"))
         await expect_decisions(0)
         queues = await consumed_queues()
-        assert len(queues) == 6
+        assert len(queues) == 4
 
         await remove_majority(cluster, sorted(queues))
         proxy.cut()

@@ -19,7 +19,7 @@ from tests.support.clients import CLIENTS, betting_turn, until
 from tests.support.rabbitmq.certificates import CertificateAuthority
 from tests.support.rabbitmq.proxy import Proxy
 from tests.support.service import Service
-from tests.system.clients.drivers import GO_DRIVER, build_go, install_node_driver
+from tests.system.clients.drivers import install_node_driver
 
 __all__ = ["authority", "tls_broker"]
 
@@ -171,10 +171,8 @@ async def first_failure(command: list[str], folder: Path) -> str:
     pytest.fail("the backend exited")
 
 
-@pytest.mark.parametrize("client", ["asyncio", "blocking", "node", "go"])
-async def test_unreadable_file_is_named(
-    client: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+@pytest.mark.parametrize("client", ["asyncio", "blocking", "node"])
+async def test_unreadable_file_is_named(client: str, tmp_path: Path) -> None:
     """Each file is first missing, and then a directory, which even root cannot read as a file."""
     issuer = CertificateAuthority(tmp_path / "ca")
     pair = issuer.sign("backend")
@@ -182,14 +180,9 @@ async def test_unreadable_file_is_named(
     for name, source in files.items():
         (tmp_path / name).symlink_to(source)
 
-    # The Go example reads its files only once it has connected.
     with socket.create_server(("127.0.0.1", 0)) as server:
         url = f"amqps://guest:guest@127.0.0.1:{server.getsockname()[1]}/"
-        if client == "go":
-            url += "?cacertfile=ca.pem&certfile=backend.pem&keyfile=backend.key"
-            command = [str(build_go(GO_DRIVER, tmp_path, monkeypatch)), url, url]
-        else:
-            command = backend_command(client, [url], tmp_path)
+        command = backend_command(client, [url], tmp_path)
 
         for name, source in files.items():
             file = tmp_path / name

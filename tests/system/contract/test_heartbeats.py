@@ -20,7 +20,7 @@ from actors.broker.topology import GATEWAY_EVENTS
 from seatwarden_client.testing import Seatwarden
 from tests.support.clients import until
 from tests.support.rabbitmq.proxy import Proxy
-from tests.system.clients.drivers import GO_DRIVER, build_go, install_node_driver
+from tests.system.clients.drivers import install_node_driver
 
 HEARTBEAT = "seatwarden.gateway.heartbeat.v1"
 HOLD_SECONDS = 4
@@ -38,21 +38,15 @@ class Event(NamedTuple):
     time: datetime
 
 
-@pytest.fixture(params=["python", "node", "go"])
-def command(
-    request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> list[str | Path]:
+@pytest.fixture(params=["python", "node"])
+def command(request: pytest.FixtureRequest, tmp_path: Path) -> list[str | Path]:
     """Provide a program that runs a gateway without players, so that no event delays it.
 
     `running` replaces each argument `URL`.
     """
-    match request.param:
-        case "python":
-            return [sys.executable, "-c", PYTHON, "URL"]
-        case "node":
-            return [*install_node_driver(tmp_path), "URL", "node", "0"]
-        case _:
-            return [build_go(GO_DRIVER, tmp_path, monkeypatch), "URL", "URL"]
+    if request.param == "python":
+        return [sys.executable, "-c", PYTHON, "URL"]
+    return [*install_node_driver(tmp_path), "URL", "node", "0"]
 
 
 @asynccontextmanager

@@ -1,5 +1,0 @@
-module example.org/seatwarden/backend
-
-go 1.19
-
-require github.com/rabbitmq/amqp091-go v1.5.0
