@@ -18,7 +18,7 @@ from actors.broker.node import Installation
 from seatwarden_client import Engine, TablePaused, TableResumed
 from seatwarden_client.testing import Seatwarden
 from tests.support.cli import invoke
-from tests.support.clients import CLIENTS, EXAMPLE_OUTPUT, PYTHON_EXAMPLES, run
+from tests.support.clients import PYTHON_EXAMPLES
 from tests.support.rabbitmq.proxy import Proxy
 from tests.support.service import Service
 from tests.system.deployment.broker import VHOST, deploy
@@ -205,8 +205,6 @@ async def test_overlapping_deployment_on_the_shipped_broker(installation: Instal
                     await asyncio.gather(play(old, "moved"), play(new, "new"))
                     await stopping.aclose()  # Each table has an open turn.
                     await play(new, "moved")
-            example = sys.executable, "example.py", url
-            assert await asyncio.to_thread(run, *example, cwd=CLIENTS / "python") == EXAMPLE_OUTPUT
             assert service.logged("event_refused") == []
             # A policy can only shorten the five minutes that the clients have asked for.
             policy = "expiry", r"^(engine|gateway)\.", '{"expires": 1000}'

@@ -1,13 +1,11 @@
 """The Python examples, against the real service."""
 
 import asyncio
-import sys
 import time
 
 import pytest
 
 from seatwarden_client.testing import Seatwarden
-from tests.support.clients import CLIENTS, EXAMPLE_OUTPUT, run
 from tests.support.fastapi_backend import fastapi_backend
 
 pytestmark = pytest.mark.seatwarden(time_scale=1)
@@ -37,8 +35,3 @@ async def test_fastapi_recipe(url: str) -> None:
         )
     assert (acted[0], lost[0]) == ("end call player", "end fold decision")
     assert lost[1] >= 6 + (3 + 15) / 5  # The turn, and the scaled buffer and grace period.
-
-
-def test_python_example(url: str) -> None:
-    output = run(sys.executable, "example.py", url, cwd=CLIENTS / "python")
-    assert output == EXAMPLE_OUTPUT

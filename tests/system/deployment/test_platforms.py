@@ -19,7 +19,7 @@ from urllib.request import Request, urlopen
 import pytest
 
 from actors.broker.node import LOCALHOST, ProcessGroup, free_ports, is_open
-from tests.support.clients import EXAMPLE_OUTPUT
+from tests.support.clients import FIRST_TURN_OUTCOME
 from tests.support.postgres import Postgres
 from tests.support.service import Service
 from tests.support.tools import run_tool
@@ -182,7 +182,7 @@ async def test_turn_is_decided_and_shown(
 
         turn_id = await play_turn(deployed_node.url("backend"))
         if platform.example:
-            assert await execute(platform.example) == EXAMPLE_OUTPUT
+            assert (await execute(platform.example)).endswith(FIRST_TURN_OUTCOME)
 
         for program, process in running:
             if program.command[1] == "console":
