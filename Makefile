@@ -118,11 +118,11 @@ diagrams: .venv/ready ## Regenerate the statechart diagrams
 schemas: .venv/ready ## Regenerate the JSON Schemas, AsyncAPI document, and policy key, settings, command, metrics and client references
 	.venv/bin/seatwarden schema --write
 	.venv/bin/seatwarden policy keys > statecharts/policies/keys.md
-	.venv/bin/python -m tests.support.message_reference > deploy/docs/messages.md
-	.venv/bin/python -m tests.support.settings > deploy/docs/settings.md
-	.venv/bin/python -m tests.support.command_reference > deploy/docs/commands.md
-	.venv/bin/python -m tests.support.metrics > deploy/docs/metrics.md
-	.venv/bin/python -m tests.support.client_reference > deploy/clients/python/reference.md
+	.venv/bin/python -m tests.docs.messages > deploy/docs/messages.md
+	.venv/bin/python -m tests.docs.settings > deploy/docs/settings.md
+	.venv/bin/python -m tests.docs.commands > deploy/docs/commands.md
+	.venv/bin/python -m tests.docs.metrics > deploy/docs/metrics.md
+	.venv/bin/python -m tests.docs.client > deploy/clients/python/reference.md
 
 clean: ## Remove the virtual environment and caches
 	rm -rf .venv .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache dist

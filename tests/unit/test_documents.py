@@ -11,8 +11,8 @@ import seatwarden_client
 from seatwarden_client import sync
 from statecharts.messages.errors import RefusalCode
 from statecharts.policies.rules import Action
-from tests.support import client_reference, command_reference, message_reference
-from tests.support.settings import render_reference
+from tests.docs import client, commands, messages
+from tests.docs.settings import render_reference
 
 ROOT = Path(__file__).parents[2]
 FOLDERS = ("actors", "deploy", "statecharts", "tests")
@@ -94,17 +94,17 @@ def test_settings_reference_is_current() -> None:
 
 def test_command_reference_is_current():
     page = (ROOT / "deploy/docs/commands.md").read_text("utf-8")
-    assert page == command_reference.render_reference(), "make schemas"
+    assert page == commands.render_reference(), "make schemas"
 
 
 def test_message_reference_is_current():
     page = (ROOT / "deploy/docs/messages.md").read_text("utf-8")
-    assert page == message_reference.render_reference(), "make schemas"
+    assert page == messages.render_reference(), "make schemas"
 
 
 def test_client_reference_is_current() -> None:
     page = (ROOT / "deploy/clients/python/reference.md").read_text("utf-8")
-    assert page == client_reference.render_reference(), "make schemas"
+    assert page == client.render_reference(), "make schemas"
 
 
 def test_client_reference_has_every_public_class_and_method() -> None:

@@ -1,4 +1,4 @@
-"""Generate deploy/docs/messages.md from the models: `python -m tests.support.message_reference`."""
+"""Generate deploy/docs/messages.md from the models: `python -m tests.docs.messages`."""
 
 import sys
 from collections.abc import Collection, Iterator

@@ -1,4 +1,4 @@
-"""Generate deploy/docs/commands.md from the CLI: `python -m tests.support.command_reference`."""
+"""Generate deploy/docs/commands.md from the CLI: `python -m tests.docs.commands`."""
 
 import sys
 from collections.abc import Iterator

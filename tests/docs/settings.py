@@ -1,4 +1,4 @@
-"""Generate deploy/docs/settings.md from docstrings: `python -m tests.support.settings`."""
+"""Generate deploy/docs/settings.md from docstrings: `python -m tests.docs.settings`."""
 
 import sys
 

@@ -1,4 +1,4 @@
-"""Generate the Python client's reference page: `python -m tests.support.client_reference`.
+"""Generate the Python client's reference page: `python -m tests.docs.client`.
 
 Types are read from the source, because at run time they have lost aliases such as `Amount`, and
 print differently in each version of Python.

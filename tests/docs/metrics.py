@@ -1,4 +1,4 @@
-"""Generate deploy/docs/metrics.md from the metrics' definitions: `python -m tests.support.metrics`.
+"""Generate deploy/docs/metrics.md from the metrics' definitions: `python -m tests.docs.metrics`.
 
 The alerts that use each metric come from `deploy/prometheus/alerts.yaml`.
 """

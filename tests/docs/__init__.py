@@ -1,0 +1,1 @@
+"""Generators of the reference pages. `make schemas` runs them."""
