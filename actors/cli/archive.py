@@ -49,13 +49,13 @@ from actors.cli.reading import (
     SinceOption,
     UntilOption,
     read_archive,
-    read_snapshot,
     require_archive,
     warn_of_skipped,
     with_turn_filter,
 )
 from actors.cli.run import ReadyFile, require_service_settings
 from actors.cli.settings import Settings, load_settings
+from actors.cli.spool import spool_output
 from actors.cli.watchdog import watch_event_loop
 from actors.explain.report import Report, Rows, ShadowReport, format_wait
 from actors.worker.tasks import run_unless_stopped
@@ -310,12 +310,12 @@ def verify(
         if match is None:
             exit_with_error("--head: must be NUMBER:HASH, exactly as this command printed it")
         saved = verification.Head(int(match[1]), bytes.fromhex(match[2]))
-    with require_archive(url) as archive, read_snapshot(archive) as db:
+    with require_archive(url) as archive, archive.read() as db:
         try:
             current = verification.verify(db, saved, full=full, progress=_show_progress())
         except VerificationError as error:
             exit_with_error(f"verification failed: {error}", EXIT_FAILURE)
-        typer.echo(f"{verification.summarize(db)}\n{coverage(db).describe_period()}", err=True)
+        summary = f"{verification.summarize(db)}\n{coverage(db).describe_period()}"
         unread = None
         if saved is not None and not full:
             unread = verification.describe_unread(db, saved)
@@ -325,7 +325,7 @@ def verify(
         result = "The saved hash matches, and the whole chain is intact."
     else:
         result = f"The saved hash matches, and later records are intact.\n{unread}"
-    typer.echo(f"{result}\nKeep this head hash outside the database:", err=True)
+    typer.echo(f"{summary}\n{result}\nKeep this head hash outside the database:", err=True)
     typer.echo(str(current))
 
 
@@ -349,12 +349,14 @@ def export_records(
 ) -> None:
     """Write records to standard output as JSON Lines or CSV.
 
+    Unless the output is redirected to a file, the whole export is first kept in TMPDIR.
+
     Exit status: 0 if complete, 1 if a damaged record was skipped, 2 for any other error.
     """
     conditions = turns.conditions()
     if kind:
         conditions.append(records.c.kind.in_(kind))
-    with require_archive(url) as archive, read_snapshot(archive) as db:
+    with spool_output(), require_archive(url) as archive, archive.read() as db:
         count = export(db, sys.stdout.buffer, format_, *conditions)
         typer.echo(f"Records exported: {count}. {coverage(db).describe()}", err=True)
         if warn_of_skipped(db):
@@ -383,7 +385,7 @@ def prune(
     by = _require_attribution(user, reason)
     with require_archive(url, writable=True) as archive:
         try:
-            with read_snapshot(archive) as db:
+            with archive.read() as db:
                 plan = retention.plan_prune(db, cutoff, now)
                 if check:
                     start = verification.find_pruned(db)

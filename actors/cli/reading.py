@@ -72,18 +72,6 @@ def require_archive(url: str | None, *, writable: bool = False) -> Iterator[Arch
 
 
 @contextmanager
-def read_snapshot(archive: Archive) -> Iterator[sa.Connection]:
-    """Provide a read-only transaction that ends without waiting for the command's output.
-
-    The output is queued by `spool_output`, because a pager can block it for days. A transaction
-    that stayed open for that long would make SQLite's write-ahead log grow, make `erase` fail, and
-    keep PostgreSQL from vacuuming.
-    """
-    with spool_output(), archive.read() as db:
-        yield db
-
-
-@contextmanager
 def read_archive(url: str | None, amqp_url: str | None) -> Iterator[sa.Connection]:
     """Provide a read-only transaction on the archive that the options or the settings select.
 
@@ -99,7 +87,7 @@ def read_archive(url: str | None, amqp_url: str | None) -> Iterator[sa.Connectio
             typer.echo(f"Reading {url} in the current directory.", err=True)
     if not url:
         url = update_local_archive(settings)
-    with require_archive(url) as archive, read_snapshot(archive) as db:
+    with spool_output(), require_archive(url) as archive, archive.read() as db:
         try:
             yield db
         finally:

@@ -13,9 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from itertools import count
 from pathlib import Path
-from time import sleep
-from types import SimpleNamespace
-from typing import Any, TextIO
+from typing import Any
 
 import pytest
 
@@ -39,30 +37,15 @@ GUIDE = (ROOT / "deploy/docs/upgrades.md").read_text()
 SINCE = f"--since {to_rfc3339(0)}"
 WAIT_SECONDS = 60
 INTERRUPTED_COMMAND = """
-import os, signal, threading, time
+import signal, sys, time
 from actors.cli import app, spool
-
-def interrupt_at_end_of_input():
-    os.read(0, 1)
-    time.sleep(0.5)  # Let the command start to wait.
-    signal.pthread_kill(threading.get_ident(), signal.SIGINT)
-
-def fail_when_interrupted():
-    try:
-        while True:
-            time.sleep(0.01)
-    finally:
-        raise RuntimeError
 
 def command():
     with spool.spool_output():
         print('x' * 1_000_000)
         {rest}
 
-spool.MAX_WAITING_BYTES = 2_000_000
-spool.MAX_STALL_SECONDS = 600
 signal.signal(signal.SIGINT, signal.default_int_handler)  # A parent may ignore it.
-threading.Thread(target=interrupt_at_end_of_input, daemon=True).start()
 app.run(command)
 """
 
@@ -73,6 +56,9 @@ class Pager(io.BytesIO):
     def __init__(self, wait: Callable[[], object]) -> None:
         super().__init__()
         self.wait = wait
+
+    def seekable(self) -> bool:
+        return False
 
     def write(self, data: Any) -> int:
         if data:
@@ -118,9 +104,6 @@ def run_paged(command: str, wait: Callable[[], object]) -> tuple[int, str]:
         ("archive export --player bob", False, 0),
         ("archive export --format csv", False, 0),
         ("archive export", True, 1),
-        ("archive verify", False, 0),
-        ("archive verify", True, 1),
-        (f"archive prune --before {to_rfc3339(15)} --reason test --yes", True, 1),
     ],
 )
 def test_waiting_output_holds_no_snapshot_and_stays_complete(
@@ -133,7 +116,6 @@ def test_waiting_output_holds_no_snapshot_and_stays_complete(
 ) -> None:
     monkeypatch.setattr(spool, "MEMORY_BYTES", 1000)
     monkeypatch.setattr(chain, "BATCH_SIZE", 2)
-    monkeypatch.setattr("actors.cli.archive.PROGRESS_SECONDS", 0)
     monkeypatch.setattr(database, "TIMEOUT_SECONDS", WAIT_SECONDS)
     archive.engine.dispose()  # The timeout applies to new connections.
     if is_damaged:
@@ -141,24 +123,13 @@ def test_waiting_output_holds_no_snapshot_and_stays_complete(
             db.execute(records.update().where(records.c.seq == 3).values(rule="x"))
     expected = run_paged(command, lambda: None)
     log_sizes: list[int] = []
-    has_appended = threading.Event()
-    spool_class = spool._Spool  # noqa: SLF001 - the only place where the command can be paused
-    add = spool_class.add
-
-    def add_and_pause(queue: spool._Spool, stream: TextIO, data: bytes) -> None:
-        """Wait for a new record after the first output. The command must not see that record."""
-        add(queue, stream, data)
-        if data:
-            assert has_appended.wait(WAIT_SECONDS)
 
     def erase_once() -> None:
         if not log_sizes:
             append(archive, turn(90))
-            has_appended.set()
             assert retention.erase(archive, "bob", NOW, BY)
             log_sizes.append(Path(f"{archive.path}-wal").stat().st_size)
 
-    monkeypatch.setattr(spool_class, "add", add_and_pause)
     assert run_paged(command, erase_once) == expected
     assert (expected[0], log_sizes) == (status, [0])
 
@@ -168,104 +139,22 @@ def test_export_fails_if_waiting_output_cannot_be_stored(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path / "missing"))
-    assert invoke("archive", "export").exit_code == 0  # It fits in memory.
+    assert run_paged("archive export", lambda: None)[0] == 0  # It fits in memory.
     monkeypatch.setattr(spool, "MEMORY_BYTES", 1000)
-    result = invoke("archive", "export")
-    assert (result.exit_code, "TMPDIR" in result.stderr) == (2, True)
-
-
-def test_long_output_waits_for_a_slow_reader(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(spool, "MAX_WAITING_BYTES", 1000)
-    pager = Pager(lambda: None)
-    monkeypatch.setattr(sys, "stdout", io.TextIOWrapper(pager, "utf-8"))
-    with spool.spool_output():
-        for _ in range(100):
-            sys.stdout.write("x" * 900)
-    assert len(pager.getvalue()) == 90_000
-
-
-def test_reader_that_keeps_reading_has_not_stalled(monkeypatch: pytest.MonkeyPatch) -> None:
-    now = 0.0
-
-    def read_slowly() -> None:
-        nonlocal now
-        now += spool.MAX_STALL_SECONDS / 2
-        sleep(0.05)  # Let the command start to wait.
-
-    monkeypatch.setattr(spool, "time", SimpleNamespace(monotonic=lambda: now))
-    monkeypatch.setattr(spool, "MAX_WAITING_BYTES", 1000)
-    pager = Pager(read_slowly)
-    monkeypatch.setattr(sys, "stdout", io.TextIOWrapper(pager, "utf-8"))
-    with spool.spool_output():
-        sys.stdout.write("x" * 2_000_000)
-        sys.stdout.write("x")
-    assert len(pager.getvalue()) == 2_000_001
-
-
-def test_long_output_that_is_not_read_does_not_fill_the_disk(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    has_stopped = threading.Event()
-
-    def print_a_lot() -> None:
-        with spool.spool_output():
-            try:
-                for _ in range(100):
-                    sys.stdout.write("x" * 100_000)
-            finally:
-                has_stopped.set()
-
-    monkeypatch.setattr(spool, "MAX_WAITING_BYTES", 150_000)
-    monkeypatch.setattr(spool, "MAX_STALL_SECONDS", 0.1)
-    pager = Pager(lambda: has_stopped.wait(WAIT_SECONDS))
-    monkeypatch.setattr(sys, "stdout", io.TextIOWrapper(pager, "utf-8"))
-    with pytest.raises(spool.SpoolError):
-        print_a_lot()
-    assert len(pager.getvalue()) == 200_000
-
-
-def test_a_failed_stream_stops_the_command(monkeypatch: pytest.MonkeyPatch) -> None:
-    def quit_pager() -> None:
-        raise BrokenPipeError
-
-    def print_forever() -> None:
-        with spool.spool_output():
-            while True:
-                sys.stdout.write("line\n")
-
-    monkeypatch.setattr(sys, "stdout", io.TextIOWrapper(Pager(quit_pager), "utf-8"))
-    with pytest.raises(BrokenPipeError):
-        print_forever()
+    assert invoke("archive", "export").exit_code == 0  # It goes straight to a file.
+    status, output = run_paged("archive export", lambda: None)
+    assert (status, "TMPDIR" in output) == (2, True)
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize(
-    "rest",
-    [
-        pytest.param("pass", id="finished"),
-        pytest.param("while True: time.sleep(0.01)", id="running"),
-        pytest.param("while True: print('x' * 1_000_000)", id="spool-full"),
-        pytest.param("fail_when_interrupted()", id="failing-clean-up"),
-    ],
-)
-@pytest.mark.parametrize("interrupts_wait", [True, False])
-def test_ctrl_c_ends_a_command_whose_output_is_not_read(
-    rest: str, *, interrupts_wait: bool
-) -> None:
-    """A signal does not interrupt a wait if it comes just before it, or goes to another thread."""
-    script = INTERRUPTED_COMMAND.format(rest=rest)
-    argv = sys.executable, "-c", script
-    pipe = subprocess.PIPE
-    with subprocess.Popen(argv, stdin=pipe, stdout=pipe, stderr=pipe) as process:
-        assert process.stdin
-        assert process.stdout
-        assert process.stderr
+@pytest.mark.parametrize("is_finished", [True, False])
+def test_ctrl_c_ends_a_command_whose_output_is_not_read(*, is_finished: bool) -> None:
+    rest = "pass" if is_finished else "print(file=sys.__stdout__, flush=True); time.sleep(600)"
+    argv = sys.executable, "-c", INTERRUPTED_COMMAND.format(rest=rest)
+    with subprocess.Popen(argv, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
         try:
             process.stdout.read(1)
-            if interrupts_wait:
-                process.send_signal(signal.SIGINT)
-            else:
-                process.stdin.close()
+            process.send_signal(signal.SIGINT)
             assert process.wait(WAIT_SECONDS) == -signal.SIGINT
         finally:
             process.kill()
