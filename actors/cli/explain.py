@@ -65,8 +65,7 @@ def explain(
 
     Select turns by any of their ids. To list decisions, give only --since, --until or both. If no
     archive is configured or found in the current directory, or if you give --amqp without
-    --archive, this command first copies the broker's new audit records to a local archive, and
-    reads that.
+    --archive, this command reads a temporary copy of the broker's audit stream.
 
     Exit status: 0 if found, 1 if nothing was found, 2 for invalid input or any other error.
     """

@@ -1,7 +1,7 @@
 """How commands select, open and read an archive."""
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Annotated
 
@@ -14,7 +14,7 @@ from actors.archive.records import describe_skipped
 from actors.cli.common import option_group, parse_range
 from actors.cli.settings import load_settings
 from actors.cli.spool import spool_output
-lazy from actors.cli.local_archive import update_local_archive
+lazy from actors.cli.local_archive import copy_audit_stream
 
 DEFAULT_ARCHIVE = "seatwarden-archive.db"
 
@@ -77,7 +77,7 @@ def read_archive(url: str | None, amqp_url: str | None) -> Iterator[sa.Connectio
 
     With neither option, that is the configured archive, or else `DEFAULT_ARCHIVE` in the current
     directory. If no archive is configured and that file does not exist, or if only `amqp_url` is
-    given, the user's local copy of the audit stream is updated from the broker, and read instead.
+    given, a temporary copy of the broker's audit stream is read instead.
     """
     settings = load_settings(amqp_url, archive_url=url)
     if not url and not amqp_url:
@@ -85,13 +85,14 @@ def read_archive(url: str | None, amqp_url: str | None) -> Iterator[sa.Connectio
         if not url and Path(DEFAULT_ARCHIVE).exists():
             url = DEFAULT_ARCHIVE
             typer.echo(f"Reading {url} in the current directory.", err=True)
-    if not url:
-        url = update_local_archive(settings)
-    with spool_output(), require_archive(url) as archive, archive.read() as db:
-        try:
-            yield db
-        finally:
-            warn_of_skipped(db)
+    with ExitStack() as temporary:
+        url = url or temporary.enter_context(copy_audit_stream(settings))
+        # Naming `temporary` again deletes the copy before the output starts to wait for a pager.
+        with spool_output(), temporary, require_archive(url) as archive, archive.read() as db:
+            try:
+                yield db
+            finally:
+                warn_of_skipped(db)
 
 
 def warn_of_skipped(db: sa.Connection) -> bool:

@@ -36,7 +36,7 @@ class _Spool(SpooledTemporaryFile[bytes]):
     def isatty(self) -> bool:
         return self._stream.isatty()
 
-    def write(self, data: Buffer) -> int:  # type: ignore[override]
+    def write(self, data: Buffer) -> int:
         try:
             size = super().write(data)
             self.flush()

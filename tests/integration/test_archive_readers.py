@@ -40,6 +40,10 @@ INTERRUPTED_COMMAND = """
 import signal, sys, time
 from actors.cli import app, spool
 
+def work():
+    while True:
+        time.sleep(0.01)
+
 def command():
     with spool.spool_output():
         print('x' * 1_000_000)
@@ -149,7 +153,7 @@ def test_export_fails_if_waiting_output_cannot_be_stored(
 @pytest.mark.extended
 @pytest.mark.parametrize("is_finished", [True, False])
 def test_ctrl_c_ends_a_command_whose_output_is_not_read(*, is_finished: bool) -> None:
-    rest = "pass" if is_finished else "print(file=sys.__stdout__, flush=True); time.sleep(600)"
+    rest = "pass" if is_finished else "print(file=sys.__stdout__, flush=True); work()"
     argv = sys.executable, "-c", INTERRUPTED_COMMAND.format(rest=rest)
     with subprocess.Popen(argv, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
         try:

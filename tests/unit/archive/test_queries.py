@@ -430,16 +430,16 @@ def test_not_found_states_the_period_and_gaps(tmp_path: Path) -> None:
         assert value in result.stderr
 
 
-def test_local_archive_is_private_and_per_virtual_host(
+def test_copy_of_the_audit_stream_is_not_kept(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    streams = iter([[play(*FOLDED)], [], [play(*OTHER)]])
+    streams = iter([[play(*FOLDED)], [play(*OTHER)]])
 
     async def with_connection(_transport: object, operation: Any) -> None:
         await operation(await audit_with(*next(streams)))
 
     monkeypatch.setattr(local_archive, "with_connection", with_connection)
-    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
-    listings = [call(*SINCE, "--amqp", f"amqp://u:p@localhost/{vhost}").stdout for vhost in "aba"]
-    assert [text.splitlines() for text in listings] == [[FOLD], [], [FOLD, CHECK]]
-    assert {path.stat().st_mode & 0o077 for path in tmp_path.rglob("*")} == {0}
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
+    listings = [call(*SINCE, "--amqp", "amqp://u:p@localhost/").stdout for _ in range(2)]
+    assert [text.splitlines() for text in listings] == [[FOLD], [CHECK]]
+    assert list(tmp_path.iterdir()) == []
