@@ -15,8 +15,6 @@ from collections.abc import Callable, Coroutine
 from contextvars import Context, ContextVar, copy_context
 from typing import Any
 
-from actors.broker.clock import Clock
-
 PROCESS: ContextVar[str] = ContextVar("process", default="")
 """A callback's process. The broker and the backend use "", which never freezes."""
 MICROS_PER_SECOND = 1_000_000
@@ -206,24 +204,3 @@ class SimLoop(asyncio.BaseEventLoop):
 
     def _record_problem(self, _: object, context: dict[str, Any]) -> None:
         self.problems.append(f"{context['message']}: {context.get('exception')!r}")
-
-
-class LoopClock(Clock):
-    """A wall clock that starts at `base` microseconds and follows the loop's time."""
-
-    def __init__(self, loop: SimLoop, base: int) -> None:
-        self._loop = loop
-        self._base = base
-
-    def now(self) -> int:
-        return self._base + self._loop._micros
-
-    async def wait(self, wakeup: asyncio.Event, until: int | None) -> None:
-        if until is None:
-            await wakeup.wait()
-            return
-        try:
-            async with asyncio.timeout(max(0.0, (until - self.now()) / MICROS_PER_SECOND)):
-                await wakeup.wait()
-        except TimeoutError:
-            return

@@ -18,6 +18,7 @@ from typing import Any, NamedTuple
 
 import structlog
 
+from actors.embedded import LoopClock
 from actors.policy import load_bundled
 from actors.worker.options import Options
 from actors.worker.worker import Worker
@@ -32,7 +33,7 @@ from seatwarden_client import (
 )
 from statecharts.base.time import SECOND
 from tests.simulation.clients import EPOCH, simulated_clients
-from tests.simulation.loop import LoopClock, SimLoop, process_context
+from tests.simulation.loop import SimLoop, process_context
 from tests.simulation.network import SimBroker, SimTransport
 from tests.support.clients import watch
 

@@ -16,11 +16,12 @@ from structlog.typing import FilteringBoundLogger
 from actors.broker.memory import MemoryConnection
 from actors.broker.topology import PROBE_TYPE, Layout
 from actors.broker.transport import ConnectionLostError, Delivery, Message
+from actors.embedded import LoopClock
 from actors.worker.lease import Lease
 from actors.worker.readiness import WorkerAbortedError
 from actors.worker.ticks import TICK_TYPE
 from actors.worker.worker import Worker
-from tests.simulation.loop import LoopClock, SimLoop, SimTask, process_context
+from tests.simulation.loop import SimLoop, SimTask, process_context
 from tests.simulation.network import SimBroker, SimConnection, SimTransport
 from tests.simulation.plan import REPLACEMENT, START, Plan
 from tests.simulation.recorder import Recording

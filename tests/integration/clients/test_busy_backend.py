@@ -5,7 +5,7 @@ import json
 import time
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from unittest.mock import create_autospec
 
 import aiormq
@@ -15,6 +15,7 @@ from aio_pika.abc import AbstractChannel
 
 from actors.broker.topology import ENGINE_EVENTS, GATEWAY_EVENTS
 from seatwarden_client import Engine, Gateway, OutputEvent, TableClosed
+from seatwarden_client._clock import Clock, use_clock
 from seatwarden_client._publisher import Publisher, group_key
 from seatwarden_client.events import InputEvent
 from tests.conftest import Broker
@@ -101,14 +102,15 @@ async def test_lost_connection_that_is_noticed_slowly_causes_one_reset(
 
 
 async def test_confirm_that_is_read_after_a_stall_keeps_a_closed_session(
-    url: str, proxy: Proxy, channel: AbstractChannel, monkeypatch: pytest.MonkeyPatch
+    url, proxy, channel, monkeypatch, request
 ) -> None:
     """The broker lost power during the stall, and with it the disconnect that it had confirmed."""
     send_once = Publisher.send_once
+    clocks = ExitStack()
+    request.addfinalizer(clocks.close)
 
     def set_clock_ahead(seconds: float) -> None:
-        target = "seatwarden_client.gateway.monotonic"
-        monkeypatch.setattr(target, lambda: time.monotonic() + seconds)
+        clocks.enter_context(use_clock(Clock(monotonic=lambda: time.monotonic() + seconds)))
 
     async def send_and_stall(publisher: Publisher, event: InputEvent, *, key: str) -> bool:
         is_confirmed = await send_once(publisher, event, key=key)

@@ -13,6 +13,7 @@ from aio_pika.abc import AbstractChannel
 
 from actors.broker.topology import EVENT_EXCHANGES
 from seatwarden_client import ClientClosedError, Engine, Gateway
+from seatwarden_client._clock import Clock, use_clock
 from seatwarden_client.testing import Seatwarden
 from tests.conftest import Broker
 from tests.support.clients import CLIENTS, betting_turn, run, until, watch
@@ -189,11 +190,10 @@ except ClientError as error:
 
 
 async def test_own_stall_is_not_logged_as_the_services_failure(
-    seatwarden: Seatwarden, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+    seatwarden: Seatwarden, caplog: pytest.LogCaptureFixture
 ) -> None:
     async with Engine(seatwarden.amqp_url) as engine:
         await engine.query("t1")
-        monkeypatch.setattr("seatwarden_client.engine.monotonic", lambda: monotonic() + 6)
-        monkeypatch.setattr("seatwarden_client.client.monotonic", lambda: monotonic() + 6)
-        await until(lambda: engine.is_answering)
+        with use_clock(Clock(monotonic=lambda: monotonic() + 6)):
+            await until(lambda: engine.is_answering)
     assert "answering" not in caplog.text

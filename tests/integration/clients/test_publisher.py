@@ -6,7 +6,7 @@ from contextlib import ExitStack
 from datetime import UTC, datetime, timedelta
 from itertools import chain, repeat
 from typing import Any
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 from urllib.parse import urlsplit
 
 import aio_pika
@@ -27,6 +27,7 @@ from seatwarden_client import (
     TableResumed,
     UnavailableError,
 )
+from seatwarden_client._clock import Clock, use_clock
 from tests.conftest import Broker
 from tests.support.clients import betting_turn, until, watch
 from tests.support.rabbitmq.nodes import Node
@@ -138,7 +139,7 @@ async def test_gateway_lifecycle(
         for session in sessions:
             session.join("t1", 1)  # The third is dropped, so it needs no disconnect.
         sessions[2].close()
-        with patch("seatwarden_client.gateway.monotonic", side_effect=chain([0], repeat(3600))):
+        with use_clock(Clock(monotonic=Mock(side_effect=chain([0], repeat(3600))))):
             sessions[0].pong()
             sessions[0].close("")  # Although the buffer is full.
             sessions[0].close()
@@ -439,10 +440,7 @@ async def test_time_follows_only_large_backward_steps(
 ) -> None:
     async with Engine(url) as publisher:
         now = datetime.now(UTC) + timedelta(seconds=1)
-        with patch(
-            "seatwarden_client._publisher.datetime", resolution=datetime.resolution
-        ) as clock:
-            clock.now.side_effect = [now, now + timedelta(seconds=step)]
+        with use_clock(Clock(utc_now=Mock(side_effect=[now, now + timedelta(seconds=step)]))):
             publisher.publish(EVENT)
             publisher.publish(EVENT)
     first, second = (json.loads(message.body)["time"] for message in await drain(queue))

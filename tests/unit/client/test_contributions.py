@@ -6,6 +6,7 @@ from decimal import Decimal
 import pytest
 
 from seatwarden_client import BettingTurn, DiscardTurn, Engine
+from seatwarden_client._clock import Clock, use_clock
 from tests.support.contributions import Fields, cases, turn
 
 CASES = cases()
@@ -56,13 +57,12 @@ async def test_rejected_start_is_ignored(engine: Engine, caplog: pytest.LogCaptu
 
 
 async def test_full_sample_ignores_new_hands_until_it_is_replaced(
-    engine: Engine, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+    engine: Engine, caplog: pytest.LogCaptureFixture
 ) -> None:
     play(engine, *(turn("u1", 50, table_id=f"t{number}") for number in range(1000)))
     play(engine, turn("u1", 300), turn("u2", 0))
     assert not warnings(caplog)
 
-    clock = "seatwarden_client._contributions.monotonic"
-    monkeypatch.setattr(clock, lambda: 1e12)
-    play(engine, turn("u3", 300), turn("u4", 0))
+    with use_clock(Clock(monotonic=lambda: 1e12)):
+        play(engine, turn("u3", 300), turn("u4", 0))
     assert len(warnings(caplog)) == 1

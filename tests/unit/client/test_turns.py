@@ -6,21 +6,19 @@ from collections.abc import Awaitable, Callable, Iterator
 from contextlib import closing
 from datetime import UTC, datetime, timedelta
 from functools import partial
-from itertools import chain, count
+from itertools import chain
 from typing import Any
 from unittest.mock import Mock
 
 import pytest
 
+from actors.embedded import LoopClock
 from seatwarden_client import (
     Engine,
     Outcome,
     TableState,
-    _choices,
-    _countdown,
     _lag,
     _open_turn,
-    _table,
     _tables,
     _turns,
     _watchdog,
@@ -28,6 +26,7 @@ from seatwarden_client import (
     outputs,
 )
 from seatwarden_client._backend import Backend
+from seatwarden_client._clock import Clock, use_clock
 from seatwarden_client._outcome import CANCELLED
 from seatwarden_client._tasks import Tasks
 from tests.simulation.loop import SimLoop
@@ -50,16 +49,12 @@ OUTPUTS: dict[str, tuple[type[outputs.OutputEvent], dict[str, Any]]] = {
 
 
 @pytest.fixture
-def loop(monkeypatch: pytest.MonkeyPatch) -> Iterator[SimLoop]:
+def loop() -> Iterator[SimLoop]:
     """Provide a loop whose virtual time is also the client's monotonic and wall clock."""
-    ticks = count()
     with closing(SimLoop(random.Random(0), fifo=True, max_steps=100_000)) as loop:
-        for module in (_choices, _countdown, _lag, _open_turn, _table, _tables, _turns, _watchdog):
-            # A real clock has always passed a timer's time when it fires.
-            monkeypatch.setattr(module, "monotonic", lambda: loop.time() + next(ticks) * 1e-7)
-        for module in (_countdown, _open_turn):
-            monkeypatch.setattr(module, "datetime", Mock(now=lambda _: START + timedelta(0, now())))
-        yield loop
+        clock = LoopClock(loop, int(START.timestamp()) * 1_000_000)
+        with use_clock(Clock(clock.monotonic, clock.utc_now)):
+            yield loop
         assert loop.problems == []
 
 

@@ -7,9 +7,9 @@ decision that was made while a choice was still on its way to the service.
 import asyncio
 import math
 from dataclasses import dataclass
-from time import monotonic
 
 from seatwarden_client import events
+from seatwarden_client._clock import monotonic
 from seatwarden_client._log import log
 
 

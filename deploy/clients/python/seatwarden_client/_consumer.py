@@ -10,11 +10,11 @@ import re
 from collections import OrderedDict, deque
 from collections.abc import Awaitable, Callable
 from hashlib import sha256
-from time import time_ns
 
 from aio_pika.exceptions import CONNECTION_EXCEPTIONS
 from pydantic import ValidationError
 
+from seatwarden_client._clock import utc_now
 from seatwarden_client._connection import CONNECT_TIMEOUT_SECONDS, Delivery, Link, open_link
 from seatwarden_client._connector import Backoff, Connector
 from seatwarden_client._failures import describe
@@ -182,7 +182,7 @@ class Consumer:
         )
         # Give the newest consumer the highest priority. After the client has left a failed node,
         # RabbitMQ keeps the old consumer there until a timeout, and would deliver messages to it.
-        priority = time_ns() // 1_000_000
+        priority = int(utc_now().timestamp() * 1000)
         await channel.basic_consume(queue, deliver, arguments={"x-priority": priority})
 
     def start(self) -> None:

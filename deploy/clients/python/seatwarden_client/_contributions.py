@@ -8,9 +8,9 @@ hands that reach the flop, so it is enough to watch a sample of the players.
 from collections import deque
 from dataclasses import dataclass
 from decimal import Decimal
-from time import monotonic
 
 from seatwarden_client import events
+from seatwarden_client._clock import monotonic
 
 SAMPLE_SIZE = 1000
 """The most players that the sample holds. A player counts once for each hand.

@@ -26,8 +26,9 @@ Times are in seconds on the monotonic clock.
 """
 
 import math
-from datetime import UTC, datetime, timedelta
-from time import monotonic
+from datetime import datetime, timedelta
+
+from seatwarden_client._clock import monotonic, utc_now
 
 NOTICE_SECONDS = 1.5
 """The least time that the player has left after their countdown is shortened.
@@ -145,5 +146,5 @@ class Countdown:
         if end == math.inf:
             self.date = None
         else:
-            self.date = datetime.now(UTC) + timedelta(seconds=end - monotonic())
+            self.date = utc_now() + timedelta(seconds=end - monotonic())
         return True

@@ -6,6 +6,7 @@ from datetime import datetime
 from typing import Any, Literal
 
 from seatwarden_client import events
+from seatwarden_client._clock import utc_now
 from seatwarden_client._open_turn import OpenTurn
 from seatwarden_client._outcome import CANCELLED, Outcome
 from seatwarden_client._turns import OpenTurns
@@ -93,6 +94,17 @@ class Turn:
         out and the service's next message is late. The turn is still open in both cases.
         """
         return self._state.countdown.date
+
+    @property
+    def seconds_left(self) -> float | None:
+        """The seconds until `deadline`, which are never negative, or `None` if it is `None`.
+
+        Send this to the player's app instead of the deadline, because the app's clock may be wrong.
+        """
+        deadline = self.deadline
+        if deadline is None:
+            return None
+        return max(0.0, (deadline - utc_now()).total_seconds())
 
     def act(
         self,

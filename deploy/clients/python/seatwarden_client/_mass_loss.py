@@ -7,7 +7,8 @@ Players are counted instead of sockets, because one player can open any number o
 
 import math
 from collections import OrderedDict
-from time import monotonic
+
+from seatwarden_client._clock import monotonic
 
 MIN_PLAYERS = 10
 MIN_PERCENT = 90

@@ -52,12 +52,12 @@ Times are in seconds on the monotonic clock.
 import asyncio
 import math
 from collections.abc import Awaitable, Callable
-from datetime import UTC, datetime
+from datetime import datetime
 from enum import Enum, auto
-from time import monotonic
 from typing import NamedTuple
 
 from seatwarden_client import events, outputs
+from seatwarden_client._clock import monotonic, utc_now
 from seatwarden_client._countdown import JITTER_SECONDS, NOTICE_SECONDS, Countdown
 from seatwarden_client._lag import LoopLag
 from seatwarden_client._log import log
@@ -353,7 +353,7 @@ class OpenTurn:
         # Take the current time to be no earlier than the message's own time. If this host's clock
         # is behind the service's, the deadlines would otherwise seem further away than they are,
         # and the decision would be held for that much longer.
-        now = max(change.time, datetime.now(UTC))
+        now = max(change.time, utc_now())
         delay = (now - change.time).total_seconds()
         self._record_deadlines(change.to, change, now, delay)
 
@@ -371,7 +371,7 @@ class OpenTurn:
         countdown must not follow it. An old `act_by` is harmless for the fallback deadline, which
         this method can only make later.
         """
-        now = max(sent_at, datetime.now(UTC))
+        now = max(sent_at, utc_now())
         self._latest_act_by = max(self._latest_act_by, to_monotonic(act_by, now))
 
     def _record_deadlines(
@@ -449,5 +449,5 @@ class OpenTurn:
 
 def to_monotonic(time: datetime, now: datetime | None = None) -> float:
     if now is None:
-        now = datetime.now(UTC)
+        now = utc_now()
     return monotonic() + (time - now).total_seconds()

@@ -24,10 +24,10 @@ import math
 from collections.abc import Callable
 from datetime import datetime
 from enum import Enum, auto
-from time import monotonic
 
 from seatwarden_client import events
 from seatwarden_client._choices import CardChoices
+from seatwarden_client._clock import monotonic
 from seatwarden_client._open_turn import OpenTurn, to_monotonic
 from seatwarden_client._outcome import CANCELLED, Outcome, closing_event
 from seatwarden_client._publisher import Publisher

@@ -13,9 +13,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
-from time import monotonic
 
 from seatwarden_client._backend import Backend
+from seatwarden_client._clock import monotonic
 from seatwarden_client._log import log
 from seatwarden_client._open_turn import OpenTurn, Phase
 from seatwarden_client._tasks import Tasks

@@ -5,8 +5,8 @@ ping function instead, use `FloodLimit`, or `seatwarden_client.uvicorn.LimitedPr
 """
 
 import asyncio
-from time import monotonic
 
+from seatwarden_client._clock import monotonic
 from seatwarden_client._log import log
 
 MAX_BYTES_PER_SECOND = 16_384

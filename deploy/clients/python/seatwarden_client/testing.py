@@ -1,8 +1,11 @@
-"""A pytest plugin whose `seatwarden` fixture gives each test a running service.
+"""A pytest plugin with two fixtures, each of which gives a test a running service.
 
-One `seatwarden dev` process serves the whole session. Each test gets a new virtual host and worker.
+`virtual_seatwarden` runs the service inside the test's event loop, in virtual time. `seatwarden`
+runs it on RabbitMQ: one `seatwarden dev` process serves the whole session, and each test gets a new
+virtual host and worker.
 """
 
+import asyncio
 import base64
 import json
 import os
@@ -11,10 +14,12 @@ import shutil
 import subprocess
 import sys
 import sysconfig
-from collections.abc import Iterator, Mapping
+from collections.abc import AsyncIterator, Callable, Generator, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass
+from importlib.util import find_spec
 from pathlib import Path
+from typing import Any
 from urllib.parse import unquote, urlsplit
 from urllib.request import Request, urlopen
 from uuid import uuid4
@@ -22,14 +27,29 @@ from uuid import uuid4
 import pytest
 
 from seatwarden_client._backend import failure_listeners
+from seatwarden_client._virtual import Player, VirtualSeatwarden, serve
+
+_virtual_fixture: Callable[..., Any]
+try:
+    from pytest_asyncio import fixture as _async_fixture
+except ImportError:  # pytest then tells the user of an async test to install it.
+    _virtual_fixture = pytest.fixture()
+else:
+    _virtual_fixture = _async_fixture(loop_scope="function")
+
+__all__ = ["Player", "Seatwarden", "VirtualSeatwarden"]
 
 _FAILED_ASSERTIONS = pytest.StashKey[list[BaseException]]()
+_OBSTACLES = pytest.StashKey[list[str]]()
+"""Why a test in virtual time could not succeed."""
+_LIMIT_SECONDS = 1800
 _TIMEOUT_SECONDS = 150
 _EXIT_INVALID_INPUT = 2
 # A stall on a busy machine must not count as an outage, which would move deadlines.
 _SETTINGS = {"SEATWARDEN_OUTAGE_THRESHOLD_SECONDS": "60", "SEATWARDEN_LOG_FORMAT": "console"}
 _OPTIONS = {
     "policy": ("", "the default policy: a name, or a file relative to pytest's rootdir"),
+    "policies": ("", "a folder of your own policies, relative to pytest's rootdir"),
     "time_scale": ("20", "divide the durations of policies by this"),
     "amqp_url": ("", "use this broker instead of a private one"),
     "management_url": ("", "that broker's management API (default: port 15672 of its host)"),
@@ -65,7 +85,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     """Register the `seatwarden` marker."""
     config.addinivalue_line(
-        "markers", "seatwarden(policy=..., time_scale=...): configure the service for this test"
+        "markers",
+        "seatwarden(policy=..., time_scale=..., limit_seconds=...): configure this test's service",
     )
 
 
@@ -95,15 +116,57 @@ def seatwarden(
 
     An assertion that fails in a callback, such as `on_outcome` or a table's loop, fails the test.
     """
-    options: dict[str, object] = {}
-    for marker in request.node.iter_markers("seatwarden"):
-        if marker.args or marker.kwargs.keys() - {"policy", "time_scale"}:
-            pytest.fail("the seatwarden marker takes only policy= and time_scale=", pytrace=False)
-        options = {**marker.kwargs, **options}  # The closest marker comes first.
-    service = _seatwarden_process.new_service(options)
+    service = _seatwarden_process.new_service(_read_marker(request.node, "time_scale"))
+    with _collect_failed_assertions(request.node):
+        yield service
+        sys.stderr.write(_seatwarden_process.read_log())
 
+
+@_virtual_fixture  # type: ignore[untyped-decorator]
+async def virtual_seatwarden(request: pytest.FixtureRequest) -> AsyncIterator[VirtualSeatwarden]:
+    """Provide a service that runs in the test's event loop, and make that loop's time virtual.
+
+    An assertion that fails in a callback, such as `on_outcome` or a table's loop, fails the test.
+    """
+    if not (find_spec("looptime") and find_spec("statecharts")):
+        pytest.fail(
+            "virtual_seatwarden needs the service's package in this environment;"
+            " run `pip install 'path/to/seatwarden[testing]'`",
+            pytrace=False,
+        )
+    if not isinstance(asyncio.get_running_loop(), asyncio.BaseEventLoop):
+        pytest.fail("virtual_seatwarden needs asyncio's own event loop", pytrace=False)
+
+    options = _read_marker(request.node, "limit_seconds")
+    root = request.config.rootpath
+    policy = str(options.get("policy") or request.config.getini("seatwarden_policy") or "adda52")
+    if (root / policy).is_file():
+        policy = str(root / policy)
+    folder = request.config.getini("seatwarden_policies")
+    policies = root / folder if folder else None
+    limit_seconds = options.get("limit_seconds", _LIMIT_SECONDS)
+
+    obstacles: list[str] = []
+    request.node.stash[_OBSTACLES] = obstacles
+    with _collect_failed_assertions(request.node):
+        async with serve(policy, policies, limit_seconds, obstacles.append) as service:
+            yield service
+
+
+def _read_marker(item: pytest.Item, option: str) -> dict[str, Any]:
+    """Return the options of a test's markers, which may be `policy` and the fixture's own."""
+    options: dict[str, Any] = {}
+    for marker in item.iter_markers("seatwarden"):
+        if marker.args or marker.kwargs.keys() - {"policy", option}:
+            pytest.fail(f"the seatwarden marker takes only policy= and {option}=", pytrace=False)
+        options = {**marker.kwargs, **options}  # The closest marker comes first.
+    return options
+
+
+@contextmanager
+def _collect_failed_assertions(item: pytest.Item) -> Iterator[None]:
     failed_assertions: list[BaseException] = []
-    request.node.stash[_FAILED_ASSERTIONS] = failed_assertions
+    item.stash[_FAILED_ASSERTIONS] = failed_assertions
 
     def collect(error: BaseException) -> None:
         if isinstance(error, BaseExceptionGroup):
@@ -113,15 +176,23 @@ def seatwarden(
             failed_assertions.append(error)
 
     failure_listeners.append(collect)
-    yield service
-    failure_listeners.remove(collect)
-    sys.stderr.write(_seatwarden_process.read_log())
-    _raise_failed_assertion(request.node)  # A callback may have run while a fixture was closing.
+    try:
+        yield
+    finally:
+        failure_listeners.remove(collect)
+    _raise_failed_assertion(item)  # A callback may have run while a fixture was closing.
 
 
-@pytest.hookimpl(trylast=True)
-def pytest_runtest_call(item: pytest.Item) -> None:
-    """Fail a test whose own code has passed, if an assertion has failed in a callback."""
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_call(item: pytest.Item) -> Generator[None]:
+    """Fail a test that could not finish, or in whose callback an assertion has failed."""
+    __tracebackhide__ = True
+    try:
+        yield
+    finally:
+        if obstacles := item.stash.get(_OBSTACLES, None):
+            _raise_failed_assertion(item)  # It may be what the test was waiting for.
+            pytest.fail(obstacles[0])
     _raise_failed_assertion(item)
 
 
@@ -173,6 +244,7 @@ class _DevProcess:
         flags = {
             "--time-scale": self._options["time_scale"],
             "--policy": self._options["policy"],
+            "--policies": self._options["policies"],
             "--amqp": self._new_vhost(),
         }
         arguments = [f"{flag}={value}" for flag, value in flags.items() if value]
