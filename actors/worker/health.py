@@ -29,7 +29,7 @@ from starlette.applications import Starlette
 from starlette.requests import Request
 from starlette.responses import JSONResponse, PlainTextResponse, Response
 from starlette.routing import Route
-from starlette.types import ASGIApp, Receive, Scope, Send
+from starlette.types import ASGIApp
 from structlog.typing import FilteringBoundLogger
 
 from actors.broker.transport import TransportError
@@ -42,30 +42,15 @@ from statecharts.base.time import to_rfc3339
 SHUTDOWN_SECONDS = 1
 """Seconds that requests in progress may take to finish at shutdown."""
 REQUEST_SECONDS = 5.0
-"""A connection is closed unless the headers of its next request are complete within this time."""
+"""A connection is closed if it is silent for this long, or its request's headers take longer."""
 MAX_PROCESS_LABELS = 100
 BACKLOG_POLL_SECONDS = 10.0
 BACKLOG_RETRY_SECONDS = 1.0
 BACKLOG_EXPIRY_SECONDS = 60.0
 LOOP_LAG_POLL_SECONDS = 0.25
 _NO_CACHE = {"cache-control": "no-store"}
-_first_request: ContextVar[asyncio.TimerHandle] = ContextVar("first_request")
-"""The timer that closes the current HTTP/2 connection unless a request arrives."""
-
-
-class _Config(Config):
-    """Limits the wait for the first request of an HTTP/2 connection, which Hypercorn does not.
-
-    Hypercorn has no hook for new connections. But it reads `h2_max_concurrent_streams` in the task
-    of each connection that switches to HTTP/2, so that property starts the timer.
-    """
-
-    @property
-    def h2_max_concurrent_streams(self) -> int:  # type: ignore[override]
-        if connection := asyncio.current_task():
-            timer = connection.get_loop().call_later(REQUEST_SECONDS, connection.cancel)
-            _first_request.set(timer)
-        return Config.h2_max_concurrent_streams
+_served: ContextVar[socket.socket] = ContextVar("served")
+"""The listener for which a task was started. The tasks of its connections inherit this."""
 
 
 @asynccontextmanager
@@ -89,22 +74,20 @@ async def serve_app(
         response_seconds: How much longer than `REQUEST_SECONDS` a client may be silent, as it is
             while it receives a long response.
     """
-    config = _Config()
+    config = Config()
     config.bind = [f"fd://{os.dup(listener.fileno())}"]
     config.errorlog = logging.getLogger("hypercorn")
     config.errorlog.setLevel(logging.ERROR)  # Any client could fill the log with warnings.
     config.include_server_header = False
     config.keep_alive_timeout = REQUEST_SECONDS
     config.read_timeout = math.ceil(REQUEST_SECONDS + response_seconds)
-    config.graceful_timeout = SHUTDOWN_SECONDS
     for library in ("asyncio", "hypercorn"):
         logging.getLogger(library).addFilter(_is_not_cancellation)
     stop = asyncio.Event()
 
-    async def handle(scope: Scope, receive: Receive, send: Send) -> None:
-        if timer := _first_request.get(None):
-            timer.cancel()
-        await app(scope, receive, send)
+    async def run_server() -> None:
+        _served.set(listener)
+        await serve(cast("Framework", app), config, shutdown_trigger=stop.wait)
 
     def log_failure(task: asyncio.Task[None]) -> None:
         if task.cancelled():
@@ -113,9 +96,7 @@ async def serve_app(
         if error is not None:
             log.error("http_task_failed", server=name, exc_info=error)
 
-    server_task = asyncio.create_task(
-        serve(cast("Framework", handle), config, shutdown_trigger=stop.wait)
-    )
+    server_task = asyncio.create_task(run_server())
     tasks = [asyncio.create_task(coroutine) for coroutine in background]
     for task in (server_task, *tasks):
         task.add_done_callback(log_failure)
@@ -125,10 +106,22 @@ async def serve_app(
         for task in tasks:
             task.cancel()
         stop.set()
-        await asyncio.wait([server_task], timeout=2 * SHUTDOWN_SECONDS)
-        server_task.cancel()
+        await asyncio.wait([server_task], timeout=SHUTDOWN_SECONDS)
+        await _cancel_connections(listener)
         await asyncio.wait([server_task, *tasks])
         listener.close()
+
+
+async def _cancel_connections(listener: socket.socket) -> None:
+    """Cancel a server's tasks until all have ended.
+
+    Once is not enough. A cancelled connection waits until its response has been sent, so a browser
+    that has stopped reading would keep the process from exiting.
+    """
+    while tasks := [t for t in asyncio.all_tasks() if t.get_context().get(_served) is listener]:
+        for task in tasks:
+            task.cancel()
+        await asyncio.wait(tasks, timeout=0.05)
 
 
 def _is_not_cancellation(record: logging.LogRecord) -> bool:

@@ -25,7 +25,7 @@ from tests.system.deployment.files import (
     unit,
 )
 
-MAX_SHUTDOWN_SECONDS = STOP_SECONDS + 2 * SHUTDOWN_SECONDS
+MAX_SHUTDOWN_SECONDS = STOP_SECONDS + SHUTDOWN_SECONDS
 DEPLOYMENTS = ("seatwarden", "seatwarden-archiver", "seatwarden-console", "seatwarden-operator")
 WORKERS = ("worker-1", "worker-2")
 EXCLUDED = {"clients", "secrets", "__pycache__"}

@@ -6,7 +6,6 @@ from contextlib import asynccontextmanager, closing
 
 import pytest
 import structlog
-from h2.connection import H2Connection
 
 from actors import policy as policies
 from actors.broker.clock import SystemClock
@@ -53,20 +52,8 @@ async def test_incomplete_request_times_out(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     monkeypatch.setattr("actors.console.security.BODY_SECONDS", 0.2)
+    monkeypatch.setattr("actors.console.app.STREAM_SECONDS", 0)
     async with connect(monkeypatch) as (reader, writer, host):
         writer.write(request_start.format(host=host).encode())
         assert expected in await asyncio.wait_for(reader.read(), 30)
     assert caplog.records == []
-
-
-async def test_http2_stream_outlasts_the_request_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
-    async with connect(monkeypatch) as (reader, writer, host), asyncio.timeout(60):
-        client = H2Connection()
-        client.initiate_connection()
-        target = {":method": "GET", ":scheme": "http", ":authority": host, ":path": "/api/live"}
-        client.send_headers(
-            1, [*target.items(), ("authorization", f"Bearer {TOKEN}")], end_stream=True
-        )
-        writer.write(client.data_to_send())
-        for _second in range(4):
-            await reader.readuntil(b"event: overview")

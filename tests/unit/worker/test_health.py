@@ -2,6 +2,9 @@
 
 import asyncio
 import signal
+import socket
+import subprocess
+import sys
 from contextlib import ExitStack, closing, suppress
 from unittest.mock import AsyncMock
 
@@ -141,9 +144,6 @@ async def test_bad_requests_are_rejected_without_logging(caplog: pytest.LogCaptu
             b"GET /live HTTP/1.1\r\nhost: a\r\ncontent-length: 9999\r\n\r\n", b"x", id="body"
         ),
         pytest.param(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", b"", id="http-2"),
-        pytest.param(
-            b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", b"\0\0\0\4" + bytes(5), id="http-2-settings"
-        ),
     ],
 )
 async def test_incomplete_request_times_out(
@@ -175,3 +175,43 @@ async def test_share_of_stopped_time_is_reported_by_shard() -> None:
         assert await read_ratio() == pytest.approx(45 / 60, abs=0.05)
         await harness.advance(35)
         assert await read_ratio() == pytest.approx(28 / 60, abs=0.05)
+
+
+ENDLESS_SERVER = """
+import asyncio, structlog, uvloop
+from actors.cli.common import stop_on_signal
+from actors.worker.health import serve_app
+from actors.worker.telemetry.endpoint import listen
+
+async def app(scope, receive, send):
+    if scope["type"] == "http":
+        await send({"type": "http.response.start", "status": 200})
+        while True:
+            await send({"type": "http.response.body", "body": bytes(20 << 20), "more_body": True})
+
+async def main():
+    stop = stop_on_signal()
+    listener = listen("127.0.0.1", 0)
+    async with serve_app(listener, app, structlog.get_logger(), "test", response_seconds=600):
+        print(listener.getsockname()[1], flush=True)
+        await stop.wait()
+
+LOOP.run(main())
+"""
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("loop", ["asyncio", "uvloop"])
+def test_client_that_has_stopped_reading_does_not_prevent_the_exit(loop: str) -> None:
+    argv = sys.executable, "-c", ENDLESS_SERVER.replace("LOOP", loop)
+    with subprocess.Popen(argv, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
+        try:
+            port = int(process.stdout.readline())
+            with socket.create_connection((LOCALHOST, port)) as client:
+                client.sendall(b"GET / HTTP/1.1\r\nhost: a\r\n\r\n")
+                client.recv(1)
+                process.terminate()
+                assert process.wait(20) == 0
+        finally:
+            process.kill()
+        assert process.stderr.read() == b""
