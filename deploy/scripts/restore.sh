@@ -114,4 +114,4 @@ else
     fail "$usage"
 fi
 trap - EXIT
-echo "The archive is restored. Verify it before you resume your scheduled backups."
+echo "The archive is restored. Verify it with \`seatwarden archive verify\`."

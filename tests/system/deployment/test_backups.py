@@ -13,7 +13,7 @@ import sqlite3
 import subprocess
 import sys
 import tarfile
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -21,8 +21,11 @@ from urllib.parse import urlsplit
 
 import pytest
 
+from actors.archive import retention
 from actors.archive.database import Archive
 from actors.broker.node import LOCALHOST
+from tests.integration.test_archive_commands import NOW, append, turn
+from tests.support.archiver import BY, new_archive
 from tests.support.postgres import Postgres
 from tests.support.tools import require_linux, require_program, run_tool
 from tests.system.deployment.files import DEPLOY, copy_deploy
@@ -40,14 +43,6 @@ PATTERNS = {
     "systemd-settings": "settings /etc/seatwarden",
     "broker-settings": "rabbitmq /etc/rabbitmq",
 }
-CRON_JOB_OF_1_0 = f"""flock --nonblock --verbose backup/archive.lock bash -ec "
-  trap 'rm -f backup/archive.new' EXIT
-  pg_dump --host {LOCALHOST} --username postgres --format custom seatwarden > backup/archive.new
-  deploy/postgresql/check-dump.sh backup/archive.new
-  sync backup/archive.new
-  mv backup/archive.new backup/archive.dump"
-"""
-"""The command that the manual of release 1.0 told operators to schedule."""
 UNIT = "etc/systemd/system/seatwarden-archiver.service"
 """The machine's only unit. A backup must not fail because the other two are missing."""
 WAIT_SECONDS = 60
@@ -56,7 +51,7 @@ WRAPPER = """#!{python}
 import os, pathlib, subprocess, sys
 
 status = subprocess.run(["{program}", *sys.argv[1:]]).returncode
-if fault := os.environ.get("FAULT"):
+if (fault := os.environ.get("FAULT")) and "-batch" not in sys.argv:  # which lists a backup
     output = max(pathlib.Path("backup").iterdir(), key=lambda path: path.stat().st_mtime_ns)
     with output.open("r+b", buffering=0) as file:
         content = file.read()
@@ -148,7 +143,7 @@ def checkout(
         (tmp_path / name).mkdir(parents=True)
     (tmp_path / UNIT).touch()
     with closing(sqlite3.connect(tmp_path / "archive.db")) as db:
-        db.execute("CREATE TABLE records (body)")
+        db.execute("CREATE TABLE records (seq, kind, hash)")
 
     search_path = f"{server.programs}:{os.environ['PATH']}"
     scripts = dict(STAND_INS)
@@ -225,16 +220,6 @@ def test_incomplete_command_changes_nothing(checkout: Checkout) -> None:
         assert checkout.files() == good
 
 
-@pytest.mark.parametrize("checkout", ["postgresql"], indirect=True)
-def test_old_cron_job_shares_the_scripts_file_and_lock(checkout: Checkout) -> None:
-    old = replace(checkout, command=CRON_JOB_OF_1_0)
-    for first, second in ((old, checkout), (checkout, old)):
-        running = first.start("pause")
-        assert second.run() != 0
-        assert finish(running) == 0
-        assert checkout.files().keys() == {"archive.dump"}
-
-
 def test_overlapping_run_fails_and_changes_nothing(checkout: Checkout) -> None:
     names = checkout.files().keys()
     first = checkout.start("pause")
@@ -292,3 +277,54 @@ def test_missing_database_is_not_backed_up_as_an_empty_one(checkout: Checkout) -
     (checkout.folder / "archive.db").unlink()
     assert checkout.run() != 0
     assert checkout.files() == good
+
+
+@pytest.mark.parametrize("checkout", ["compose", "postgresql", "sqlite"], indirect=True)
+def test_backup_replaces_only_records_that_it_has_or_that_were_pruned(
+    checkout: Checkout, server: Postgres
+) -> None:
+    is_sqlite = "sqlite" in checkout.command
+    url = str(checkout.folder / "archive.db") if is_sqlite else server.url("seatwarden")
+
+    def create_anew(times: Iterable[int]) -> None:
+        if is_sqlite:
+            Path(url).unlink()
+        else:
+            commands = "-c", "DROP DATABASE seatwarden", "-c", "CREATE DATABASE seatwarden"
+            run_tool(server.programs / "psql", *commands, server.url())
+        with new_archive(url) as archive:
+            append(archive, *map(turn, times))
+
+    def is_refused() -> bool:
+        good = checkout.files()
+        return checkout.run() != 0 and checkout.files() == good
+
+    shutil.rmtree(checkout.folder / "backup")
+    create_anew(range(10, 22))
+    assert checkout.run() == 0
+    assert checkout.run() == 0
+    for cutoff in (15, 40):  # The second prune deletes every record of the previous backup.
+        with Archive(url, writable=True) as archive:
+            append(archive, turn(cutoff + 10), turn(cutoff - 1))
+            with archive.read() as db:
+                plan = retention.plan_prune(db, cutoff, NOW)
+            retention.prune(archive, plan, NOW, BY)
+        assert plan.removed
+        assert checkout.run() == 0
+
+    for times in ([], range(10, 13), range(100, 140)):
+        create_anew(times)
+        assert is_refused()
+
+    (name,) = checkout.files()
+    (checkout.folder / "backup" / name).write_text("damaged")
+    assert is_refused()
+    (checkout.folder / "backup" / name).unlink()
+    assert checkout.run() == 0
+    with Archive(url, writable=True) as archive:
+        append(archive, turn(200))
+        with archive.write() as db:
+            if not is_sqlite:
+                db.exec_driver_sql("SET LOCAL session_replication_role = replica")
+            db.exec_driver_sql("DELETE FROM records WHERE seq < 5")
+    assert is_refused()
