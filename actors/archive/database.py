@@ -41,6 +41,7 @@ _EXPECTED = "expected a file path or postgresql://user:password@host/database"
 _SEVERAL_HOSTS = "postgresql://user:password@/database?host=db-1:5432&host=db-2:5432"
 _CONNECTION_STRING = re.compile(r"^[\w\s'\"]+=|password\s*=", re.IGNORECASE)
 """libpq's `keyword=value` form. To name a file such as `room=1.db`, write `./room=1.db`."""
+_COMMENT = re.compile(r"(^|\s)#|#(\s|$)")
 _NAME_CHARACTERS = r"\w .,+()\[\]&#'!~\x80-\U0010ffff-"
 _PLAIN_PATH = re.compile(rf"(?!['~])[{_NAME_CHARACTERS}]*(/[/:=@%\\{_NAME_CHARACTERS}]*)?")
 """A path. Its first part has fewer characters, so that `host:5432` or `~/a.db` is not one."""
@@ -256,6 +257,11 @@ def _parse_url(text: str) -> sa.URL:
     if _is_plain_path(text):
         return sa.URL.create("sqlite", database=text)
     problem = None if text.startswith("sqlite:") else _find_url_error(text)
+    if _COMMENT.search(text):
+        problem = (
+            "it has a comment; move that to a line of its own. If a file's name has a space next"
+            " to a #, write sqlite:///NAME, with %23 for the #"
+        )
     if problem is None:
         with suppress(sa.exc.ArgumentError, ValueError):
             url = sa.make_url(text)
@@ -279,7 +285,9 @@ def _is_plain_path(text: str) -> bool:
         return False
     # A path may contain `:`, `=` and `#`, but not as a mistyped URL, a connection string or a
     # comment after the value does.
-    return not re.search(r":/|:.*@|(^| )#( |$)", text) and not _CONNECTION_STRING.search(text)
+    return not (
+        re.search(r":/|:.*@", text) or _COMMENT.search(text) or _CONNECTION_STRING.search(text)
+    )
 
 
 def _find_url_error(text: str) -> str | None:

@@ -159,6 +159,14 @@ class ConsoleSettings(EnvironmentSettings):
         return Access(host, token, _split(self.console_origin.lower()), proxy)
 
 
+def load_console_settings(address: str | None = None) -> ConsoleSettings:
+    """Return the console's settings, or exit if they are invalid. `address` is from --listen."""
+    try:
+        return ConsoleSettings(console=address) if address else ConsoleSettings()
+    except ValidationError as error:
+        exit_with_error(describe_errors(error))
+
+
 def console(
     address: Annotated[
         str | None,
@@ -176,10 +184,7 @@ def console(
     terminal you can leave both unset, and the console prints a token for this run.
     """
     require_console_packages()
-    try:
-        options = ConsoleSettings(console=address) if address else ConsoleSettings()
-    except ValidationError as error:
-        exit_with_error(describe_errors(error))
+    options = load_console_settings(address)
     settings = load_settings(amqp_url, archive_url=archive_url)
     # Even a loopback address is open to the machine's other users, and to any proxy on it. A
     # generated token is shown only on a terminal, because other output ends up in logs.

@@ -38,6 +38,8 @@ from actors.worker.telemetry.endpoint import can_serve_http, listen, parse_addre
 from actors.worker.telemetry.logs import StructlogHandler, create_logger
 from actors.worker.worker import Worker
 from statecharts.policies.policy import Policies
+lazy from actors.archive.database import Archive
+lazy from actors.cli.console import load_console_settings
 lazy from actors.worker.health import serve_health  # optional dependency
 
 _POLICIES_KEPT = "the previous policies remain active"
@@ -86,6 +88,9 @@ def run(
 def config() -> None:
     """Validate and print the settings, with secrets hidden."""
     settings = require_service_settings()
+    load_console_settings()
+    if settings.archive_url:
+        Archive(settings.archive_url)  # This checks the URL and the driver, but does not connect.
     warn_of_skipped_policies(settings.policies)
     require_policies(settings)
     for name, value in settings.without_secrets().items():

@@ -170,7 +170,9 @@ def _check_depth(structure: str) -> None:
 def _convert(fields: Mapping[str, Any], name: str) -> RecordedHand:
     _check_fields(fields)
     _check_players(fields)
-    history = HandHistory.loads("", **fields)
+    players = len(fields["starting_stacks"])
+    posts = {name: fields[name][:players] for name in ("antes", "blinds_or_straddles")}
+    history = HandHistory.loads("", **{**fields, **posts})
     if nominal_big_blind(history) <= 0:
         raise ValueError("blinds_or_straddles needs a positive blind")
     history = _separate_dead_blinds(history)
@@ -188,7 +190,6 @@ def _convert(fields: Mapping[str, Any], name: str) -> RecordedHand:
         cards=tuple(map(_split_cards, fields.get("_cards", ()))),
         discards=tuple(fields.get("_discards", ())),
     )
-    players = len(record.seats)
     is_complete = len(record.cards) == len(record.discards) == players and all(record.cards)
     if record.variant == CRAZY_PINEAPPLE and not is_complete:
         raise ValueError("Crazy Pineapple needs _cards and _discards for every player")
@@ -219,7 +220,8 @@ def _check_players(fields: Mapping[str, Any]) -> None:
         raise ValueError("blinds_or_straddles needs an entry for each player")
     for name in ("antes", "blinds_or_straddles"):
         # PokerKit drops the extra entries, which a decimal comma as in [0,5, 1] produces.
-        if len(fields[name]) > players:
+        # Zeros for a table's empty seats are harmless.
+        if any(fields[name][players:]):
             raise ValueError(f"{name} has {len(fields[name])} entries for {players} players")
 
 

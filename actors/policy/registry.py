@@ -44,8 +44,8 @@ class SkippedFile(NamedTuple):
 
     @property
     def resembles_policy(self) -> bool:
-        """Whether it is named like `cash/house.yaml` or `house.yaml.txt`, unlike `README.md`."""
-        return any(suffix.lower() in SUFFIXES for suffix in self.path.suffixes)
+        """Whether it may be meant as a policy, as any file may but `README` or `notes.md`."""
+        return self.path.suffix.lower() != ".md" and self.path.stem.lower() != "readme"
 
 
 # Read the files only once, because an upgrade may replace them while this process is running.

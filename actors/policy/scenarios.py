@@ -58,8 +58,11 @@ DIALECT = Dialect(
 _MAX_REPORTED_ERRORS = 20
 _REASONS = (*get_args(DisconnectReason), LEFT, SERVER_RESTART)
 """The reasons for a disconnect that the service knows."""
-_MIN_SIMILARITY = 0.8
-"""An unknown reason that resembles a known one this closely is taken for a typing mistake."""
+_MIN_SIMILARITY = 0.95
+"""An unknown reason that resembles a known one this closely is taken for a typing mistake.
+
+That catches `sever_restart`, and lets a room have its own `pong-timeout`.
+"""
 _YEAR = 365 * 86_400
 
 Seconds = Annotated[float, Field(allow_inf_nan=False, ge=-_YEAR, le=_YEAR)]
@@ -291,12 +294,17 @@ def _find_unknown_keys(document: Document, scenarios: Iterable[Scenario]) -> Ite
                     return
 
 
+def _normalize_reason(reason: str) -> str:
+    return re.sub(r"[\W_]", "", reason.casefold())
+
+
 def _find_mistyped_reasons(document: Document, scenarios: Iterable[Scenario]) -> Iterator[Problem]:
     """Yield the reasons for a disconnect that resemble a known one, each only once.
 
     The service treats an unknown reason as an ordinary disconnect, so that a room can have its own.
     A scenario with `server_restart` would therefore pass without the time that a restart gives.
     """
+    known = {_normalize_reason(reason): reason for reason in _REASONS}
     seen = set(_REASONS)
     for number, scenario in enumerate(scenarios):
         for index, (_, name, data) in enumerate(scenario.events):
@@ -304,11 +312,11 @@ def _find_mistyped_reasons(document: Document, scenarios: Iterable[Scenario]) ->
             if name != Trigger.PLAYER_DISCONNECTED or not isinstance(reason, str) or reason in seen:
                 continue
             seen.add(reason)
-            words = re.sub(r"[\W_]+", "-", reason.casefold()).strip("-")
-            if similar := get_close_matches(words, _REASONS, 1, _MIN_SIMILARITY):
+            if similar := get_close_matches(_normalize_reason(reason), known, 1, _MIN_SIMILARITY):
                 line = document.line_of(("scenarios", number, "events", index, 2, "reason"))
+                meant = known[similar[0]]
                 text = (
-                    f"{reason} would count as an ordinary disconnect; did you mean {similar[0]}? "
+                    f"{reason} would count as an ordinary disconnect; did you mean {meant}? "
                     "If it is your room's own reason, leave it out, which has the same effect"
                 )
                 yield Problem(document.file, line, "reason", text)

@@ -18,6 +18,11 @@ from tests.support.cli import invoke
         ("postgresql://writer:s3cret@db-1:5432,db-2:5432/room", "several hosts"),
         ("postgresql://db-1/room postgresql://db-2/room", "several URLs"),
         ("postgresql://writer:s3cret@1@db/room", "%40"),
+        ("$(DATABASE_URL)", "unexpanded"),
+        ("records.db #production", "comment"),
+        ("records.db# production", "comment"),
+        ("sqlite:///records.db\t#production", "comment"),
+        ("postgresql://writer:s3cret@db/room # production", "comment"),
     ],
 )
 def test_cause_is_named_without_the_password(
@@ -28,7 +33,8 @@ def test_cause_is_named_without_the_password(
     assert result.exit_code == 2
     assert cause in result.stderr
     assert "s3cret" not in result.output
-    assert "s3cret" not in invoke("config", SEATWARDEN_ARCHIVE_URL=address).output
+    checked = invoke("config", SEATWARDEN_ARCHIVE_URL=address)
+    assert (checked.exit_code, checked.output) == (2, result.output)
     assert not list(tmp_path.iterdir())
 
 
@@ -44,3 +50,8 @@ def test_unusual_path_is_a_file(path: str) -> None:
 def test_suggested_urls_are_accepted(url: str) -> None:
     with Archive(url) as archive:
         assert archive.path is None
+
+
+def test_name_that_resembles_a_comment_can_be_written_as_a_url() -> None:
+    with Archive("sqlite:///room %232.db") as archive:
+        assert archive.path == Path("room #2.db").absolute()

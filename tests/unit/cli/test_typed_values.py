@@ -187,3 +187,15 @@ def test_archive_path_is_used(
     monkeypatch.chdir(tmp_path)
     assert invoke("archive", "migrate", SEATWARDEN_ARCHIVE_URL=value).exit_code == 0
     assert (tmp_path / name).is_file()
+
+
+def test_config_checks_the_consoles_settings():
+    result = invoke("config", SEATWARDEN_CONSOLE_ORIGIN="console.example.org")
+    assert (result.exit_code, "SEATWARDEN_CONSOLE_ORIGIN" in result.stderr) == (2, True)
+
+
+@pytest.mark.parametrize("command", [(), ("explain",), ("archive",), ("archive", "prune")])
+def test_help_shows_no_value_for_a_flag(command):
+    output = invoke(*command, "--help").stdout
+    assert "--help" in output
+    assert "bool" not in output

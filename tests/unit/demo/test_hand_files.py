@@ -142,3 +142,11 @@ def test_omitted_check_is_played(omitted: int) -> None:
 def test_seats_with_a_decimal_point_are_whole_numbers() -> None:
     [record], _ = parse_hands(hand(seats=[2.0, 5.0]), "mine")
     assert [str(seat) for seat in record.seats] == ["2", "5"]
+
+
+@pytest.mark.parametrize("blinds", [[1, 2], [1, -3]])
+def test_zeros_for_empty_seats_are_ignored(blinds: list[int]) -> None:
+    plain = parse_hands(hand(blinds_or_straddles=blinds), "mine")
+    padded = hand(antes=[0] * 6, blinds_or_straddles=[*blinds, 0, 0])
+    assert plain[0]
+    assert parse_hands(padded, "mine") == plain

@@ -110,7 +110,10 @@ def test_mistyped_reason_is_refused(tmp_path: Path, typed: str, meant: str) -> N
     assert f"did you mean {meant}?" in result.stderr
 
 
-@pytest.mark.parametrize("reason", ["battery", "wifi-lost", "idle-timeout", "blocked", "closed"])
+@pytest.mark.parametrize(
+    "reason",
+    ["pong-timeout", "server-start", "battery", "wifi-lost", "idle-timeout", "blocked", "closed"],
+)
 def test_own_reason_is_an_ordinary_disconnect(tmp_path: Path, reason: str) -> None:
     events = f"{BET}, [5, player.disconnected, {{reason: {reason}}}]"
     assert run(tmp_path, events, "decisions: [[38, fold]]").exit_code == 0

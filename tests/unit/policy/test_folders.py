@@ -57,3 +57,12 @@ def test_kubernetes_volume_has_no_skipped_files(tmp_path: Path) -> None:
     (tmp_path / "house.yaml").symlink_to("..data/house.yaml")
     [line] = invoke("policy", "check", str(tmp_path)).output.splitlines()
     assert "valid" in line
+
+
+@pytest.mark.parametrize("name", ["adda52.txt", "adda52", "adda52.ymal", "adda52.json"])
+def test_policy_with_another_suffix_is_named(tmp_path: Path, name: str) -> None:
+    for each in (name, "README", "notes.md"):
+        (tmp_path / each).touch()
+    result = invoke("policy", "show", "adda52", "--policies", str(tmp_path))
+    [warning] = result.stderr.splitlines()
+    assert warning.startswith(f"{tmp_path / name}: skipped")
