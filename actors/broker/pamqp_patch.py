@@ -1,8 +1,9 @@
 """A workaround for messages that pamqp, the frame decoder under aio-pika, cannot decode.
 
 RabbitMQ forwards arbitrary bytes in routing keys and properties. pamqp raises on a string that is
-not UTF-8 or a timestamp that is out of range, and that closes the connection. The message is then
-redelivered, so a single one would stop its shard permanently.
+not UTF-8 or a timestamp that is out of range. For a routing key, aiormq then closes the connection,
+and the redelivered message would stop its shard permanently. For a property, aiormq discards the
+message and closes the channel, which would lose the event and interrupt the shard.
 """
 
 from pamqp import decode

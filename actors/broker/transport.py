@@ -153,7 +153,10 @@ class Message:
     mandatory: bool = field(default=True, compare=False)
     """Whether the broker returns the message if it is unroutable, instead of confirming it."""
     bcc: tuple[str, ...] = ()
-    """Further routing keys, which consumers do not see. A queue gets at most one copy."""
+    """Further routing keys, which consumers do not see.
+
+    A queue gets at most one copy, unless there are more keys than RabbitMQ allows in one message.
+    """
     channel: str = field(default="", compare=False)
     """A name for a separate channel, so that messages on other channels cannot delay this one."""
 

@@ -4,8 +4,9 @@ import asyncio
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
-from itertools import count
+from itertools import batched, count
 
 from aiormq import Channel
 from aiormq.abc import DeliveredMessage
@@ -52,11 +53,13 @@ The limit is needed because the probe's channel can suffer the same fault as the
 
 _PERSISTENT = 2
 _MAX_ID_BYTES = 255
+_MAX_BCC = 64
+"""RabbitMQ 4.3.8 and 4.4.1 refuse a message that has more entries in its `BCC` header."""
 _PUBLISH_BURST = 4
 """Publishes started per event loop iteration.
 
-The limit leaves room in aiormq's write queue, which has 10 entries. When that queue is full, aiormq
-drops its reply to a channel error, and the broker later closes the whole connection.
+With a higher limit, a storm's outputs keep the event loop from the shards' other work, and
+players' countdowns arrive later.
 """
 
 
@@ -76,9 +79,17 @@ class Publisher:
 
     async def publish(self, message: Message) -> PublishResult:
         """Queue a message and wait for its confirm. See `Connection.publish`."""
+        if len(message.bcc) <= _MAX_BCC:
+            return await self._enqueue(message)
+        results = await asyncio.gather(*map(self._enqueue, _split_recipients(message)))
+        if PublishResult.NACKED in results:
+            return PublishResult.NACKED
+        return PublishResult.CONFIRMED if PublishResult.CONFIRMED in results else results[0]
+
+    def _enqueue(self, message: Message) -> asyncio.Future[PublishResult]:
         result: asyncio.Future[PublishResult] = self._session.create_result()
         self._queue.put_nowait((message, result))
-        return await result
+        return result
 
     async def _dispatch(self) -> None:
         self._channel = await self._session.open_channel(confirms=True)
@@ -275,6 +286,12 @@ class RabbitConsumer:
     def _on_cancelled(self, _: Basic.Cancel) -> None:
         if not self._closed:
             self._session.end("the broker cancelled a consumer: its queue was deleted or moved")
+
+
+def _split_recipients(message: Message) -> list[Message]:
+    """Return copies of a message that share its routing keys among them, within `_MAX_BCC`."""
+    groups = batched((message.routing_key, *message.bcc), 1 + _MAX_BCC, strict=False)
+    return [replace(message, routing_key=keys[0], bcc=keys[1:]) for keys in groups]
 
 
 def _to_properties(message: Message, user: str) -> Basic.Properties:

@@ -100,9 +100,7 @@ class Session:
 
     async def open_channel(self, *, confirms: bool = False) -> Channel:
         """Open an aiormq channel. Call this only from within an operation."""
-        # Bypass aio-pika's channel wrapper. In version 10.2 it leaves a callback on the connection
-        # for every channel ever opened. That would leak memory, because workers open new channels
-        # for every lease.
+        # Bypass aio-pika's channel wrapper, which cannot set `frame_buffer_size`.
         channel = await self._underlay.channel(
             publisher_confirms=confirms,
             on_return_raises=confirms,

@@ -7,6 +7,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 import aio_pika
+import aiormq
 import pytest
 from pamqp import encode
 
@@ -348,3 +349,24 @@ for passes in range(1, 40):
     command = [sys.executable, "-c", program, broker.url]
     result = subprocess.run(command, capture_output=True, text=True, check=True, timeout=120)
     assert not result.stderr, result.stderr
+
+
+async def test_long_bcc_header_is_divided_among_messages(broker, monkeypatch) -> None:
+    sizes = []
+    basic_publish = aiormq.Channel.basic_publish
+
+    async def measure(channel, body, *, properties, **options):
+        sizes.append(len(properties.headers["BCC"]))
+        return await basic_publish(channel, body, properties=properties, **options)
+
+    keys = tuple(f"gateway-{number}" for number in range(177))
+    connection = await RabbitTransport(broker.url).connect()
+    try:
+        await connection.declare(Topology(queues=tuple(Queue(key, "private") for key in keys)))
+        monkeypatch.setattr(aiormq.Channel, "basic_publish", measure)
+        message = Message("", keys[0], b"change", id="1", bcc=keys[1:])
+        assert await connection.publish(message) is PublishResult.CONFIRMED
+        assert sizes == [64, 64, 46]
+        assert {(await connection.queue_stats(key)).messages for key in keys} == {1}
+    finally:
+        await connection.close()
