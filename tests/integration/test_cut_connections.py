@@ -4,7 +4,7 @@ import asyncio
 import gc
 import logging
 import ssl
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
+from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import suppress
 from itertools import repeat
 from pathlib import Path
@@ -31,10 +31,9 @@ from tests.integration.test_archive_commands import POLICY, append, turn
 from tests.support.archiver import new_archive
 from tests.support.cli import invoke
 from tests.support.clients import until
-from tests.support.cutting_proxy import Cut, CuttingProxy, Ending, cuts_around
 from tests.support.postgres import Postgres
 from tests.support.rabbitmq.certificates import CertificateAuthority
-from tests.support.rabbitmq.proxy import Proxy
+from tests.support.rabbitmq.proxy import Cut, Ending, Proxy, cuts_around
 from tests.support.rabbitmq.sockets import SILENT_ADDRESS, fake_name_server
 from tests.support.service import Service
 
@@ -47,7 +46,7 @@ TOPOLOGY = Topology(queues=(Queue("work"),))
 @pytest.fixture(params=["amqp", "amqps"])
 async def route(
     request: pytest.FixtureRequest, broker: Broker, tmp_path: Path
-) -> AsyncIterator[tuple[CuttingProxy, str]]:
+) -> AsyncIterator[tuple[Proxy, str]]:
     """Provide a proxy in front of the broker, and its URL. With TLS, it cuts the encrypted data."""
     context = None
     url = broker.url
@@ -56,9 +55,8 @@ async def route(
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(*authority.sign("broker", host="IP:127.0.0.1"))
         url = f"{url.replace('amqp', 'amqps', 1)}?cafile={authority.certificate}"
-    async with Proxy(broker.node.port, context) as server:
-        with CuttingProxy(server.port) as proxy:
-            yield proxy, url.replace(f":{broker.node.port}/", f":{proxy.port}/")
+    async with Proxy(broker.node.port, context) as server, Proxy(server.port) as proxy:
+        yield proxy, url.replace(f":{broker.node.port}/", f":{proxy.port}/")
 
 
 async def use_broker(url: str) -> None:
@@ -74,7 +72,7 @@ async def use_broker(url: str) -> None:
 
 
 @pytest.mark.parametrize("run", [asyncio.run, uvloop.run], ids=["asyncio", "uvloop"])
-async def test_every_cut_is_an_outage(route: tuple[CuttingProxy, str], run: Run) -> None:
+async def test_every_cut_is_an_outage(route: tuple[Proxy, str], run: Run) -> None:
     """A worker waits out these two errors. After a `LoginError`, for example, it would exit."""
     proxy, url = route
     errors: list[TransportError] = []
@@ -106,49 +104,49 @@ async def test_silent_address_does_not_hide_the_next(
 
 async def test_worker_outlasts_a_proxy_that_cuts_every_connection(broker: Broker) -> None:
     settings = {"SEATWARDEN_SHARDS": "1"}
-    async with Proxy(broker.node.port) as server:
-        with CuttingProxy(server.port) as proxy:
-            url = broker.url.replace(f":{broker.node.port}/", f":{proxy.port}/")
-            async with Service(url, settings) as worker:
-                await worker.wait_for("ready")
-                proxy.cuts = repeat(Cut(0, Ending.FIN))
-                server.cut()
-                await until(lambda: len(worker.logged("connect_failed")) >= 3)
+    async with (
+        Proxy(broker.node.port) as proxy,
+        Service(proxy.redirect(broker.url), settings) as worker,
+    ):
+        await worker.wait_for("ready")
+        proxy.cuts = repeat(Cut(0, Ending.FIN))
+        proxy.cut()
+        await until(lambda: len(worker.logged("connect_failed")) >= 3)
 
-                known = len(worker.log_lines())
-                proxy.cuts = iter(())
-                await worker.wait_for("ready", after=known)
-                assert await worker.stop() == 0
+        known = len(worker.log_lines())
+        proxy.cuts = iter(())
+        await worker.wait_for("ready", after=known)
+        assert await worker.stop() == 0
 
 
 @pytest.fixture
-def database(postgres: Postgres) -> Iterator[tuple[CuttingProxy, str]]:
+async def database(postgres: Postgres) -> AsyncIterator[tuple[Proxy, str]]:
     """Provide a proxy in front of an archive with one turn, and its URL."""
     url = postgres.create_database()
     with new_archive(url) as archive:
         append(archive, POLICY, turn(10))
         with archive.write() as db:
             fill(db)  # As the archiver does.
-    with CuttingProxy(postgres.port) as proxy:
+    async with Proxy(postgres.port) as proxy:
         yield proxy, proxy.redirect(url)
 
 
 # A cursor cannot be closed once its connection is lost. Outside tests, Python hides this warning.
 @pytest.mark.filterwarnings("ignore:<psycopg.ServerCursor:ResourceWarning")
 @pytest.mark.parametrize("command", ["explain --player bob", "archive report", "archive export"])
-def test_command_reports_a_cut_without_a_traceback(
-    database: tuple[CuttingProxy, str], command: str, monkeypatch: pytest.MonkeyPatch
+async def test_command_reports_a_cut_without_a_traceback(
+    database: tuple[Proxy, str], command: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     proxy, url = database
     # Python prints a record that has no handler, and only pytest gives the root logger one.
     monkeypatch.setattr(logging.root, "handlers", [])
     arguments = (*command.split(), "--archive", url)
-    complete = invoke(*arguments)
+    complete = await asyncio.to_thread(invoke, *arguments)
     assert complete.exit_code == 0
 
     for offset in proxy.replies[0].copy():
         proxy.cuts = iter([Cut(offset, Ending.FIN)])
-        result = invoke(*arguments)
+        result = await asyncio.to_thread(invoke, *arguments)
         assert "Traceback" not in result.stderr
         if result.exit_code == 0:
             assert result.stdout == complete.stdout
@@ -159,7 +157,7 @@ def test_command_reports_a_cut_without_a_traceback(
     gc.collect()
 
 
-def test_archive_works_again_after_every_cut(database: tuple[CuttingProxy, str]) -> None:
+async def test_archive_works_again_after_every_cut(database: tuple[Proxy, str]) -> None:
     """The archiver and the console keep one `Archive`, whose pool must drop a dead connection."""
     proxy, url = database
 
@@ -169,13 +167,13 @@ def test_archive_works_again_after_every_cut(database: tuple[CuttingProxy, str])
                 db.execute(state.update().values(covered_until=1))
 
     with Archive(url, writable=True) as archive:
-        write_twice()
+        await asyncio.to_thread(write_twice)
         archive.engine.dispose()  # Only the first connection asks for the server's settings.
-        write_twice()
+        await asyncio.to_thread(write_twice)
         for cut in list(cuts_around(proxy.replies[1])):
             archive.engine.dispose()
             proxy.cuts = iter([cut])
             with suppress(ArchiveError):
-                write_twice()
-            write_twice()
+                await asyncio.to_thread(write_twice)
+            await asyncio.to_thread(write_twice)
     assert proxy.made

@@ -1,4 +1,4 @@
-"""A TCP proxy that injects network failures between a client and the broker."""
+"""A TCP proxy that injects network failures between a client and a server."""
 
 import asyncio
 import contextlib
@@ -6,12 +6,45 @@ import socket
 import ssl
 import struct
 from collections import deque
-from collections.abc import Iterator
-from typing import Self
+from collections.abc import Iterable, Iterator
+from enum import Enum
+from typing import NamedTuple, Self
 
 from actors.broker.node import LOCALHOST, free_ports
 
 _RESET_ON_CLOSE = struct.pack("ii", 1, 0)
+# Long enough to fill the rest of any frame that it interrupts in a handshake.
+_HTTP_ERROR = (
+    b"HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\n\r\n" + b"No server. " * 400
+)
+
+
+class Ending(Enum):
+    """How the client sees its connection end."""
+
+    FIN = "fin"
+    RST = "rst"
+    HTTP = "http"
+
+
+class Cut(NamedTuple):
+    """Ends a connection once the client has been sent `offset` bytes.
+
+    Unless it is `at_once`, it waits until the server sends more, so it takes the place of a reply.
+    """
+
+    offset: int
+    ending: Ending
+    at_once: bool = True
+
+
+def cuts_around(offsets: Iterable[int]) -> Iterator[Cut]:
+    """Yield cuts before and inside the reply that starts at each offset."""
+    for offset in offsets:
+        yield Cut(offset, Ending.FIN)
+        yield Cut(offset, Ending.RST, at_once=False)
+        yield Cut(offset, Ending.HTTP, at_once=False)
+        yield Cut(offset + 9, Ending.HTTP)  # in the payload of an AMQP frame or a TLS record
 
 
 class Proxy:
@@ -22,6 +55,12 @@ class Proxy:
         """The listening port, which stays the same across `refuse` and `restore`."""
         self.latency = 0.0
         """The one-way delay in seconds."""
+        self.cuts: Iterator[Cut | None] = iter(())
+        """Each new connection takes the next. With None, or when none is left, it is not cut."""
+        self.made: list[Cut] = []
+        """The cuts that have happened."""
+        self.replies: list[list[int]] = []
+        """For each connection, the offsets at which the server's writes began."""
         self._target = port
         self._tls = tls
         self._silent = False
@@ -36,6 +75,10 @@ class Proxy:
     async def __aexit__(self, *_: object) -> None:
         await self.refuse()
         await asyncio.gather(*self._tasks)
+
+    def redirect(self, url: str) -> str:
+        """Return a URL of the server with the proxy's port."""
+        return url.replace(f":{self._target}/", f":{self.port}/")
 
     def cut(self) -> None:
         """Reset both sides of all open connections. New connections still work."""
@@ -199,6 +242,10 @@ class _ClientSide(_Side):
         super().__init__(proxy)
         self.other = _Side(proxy)
         self.other.other = self
+        self._cut = next(proxy.cuts, None)
+        self._sent = 0
+        self._replies: list[int] = []
+        proxy.replies.append(self._replies)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)
@@ -208,3 +255,34 @@ class _ClientSide(_Side):
     def start_forwarding(self) -> None:
         """Forward the client's data, now that the upstream connection is open."""
         self.transport.resume_reading()
+        self._end_if_due()
+
+    def forward(self, data: bytes | None) -> None:
+        if data and self._cut and self._sent + len(data) > self._cut.offset:
+            super().forward(data[: self._cut.offset - self._sent])
+            self._end(self._cut)
+            return
+        super().forward(data)
+        if data:
+            self._replies.append(self._sent)
+            self._sent += len(data)
+            self._end_if_due()
+
+    def _end_if_due(self) -> None:
+        if self._cut and self._cut.at_once and self._sent == self._cut.offset:
+            self._end(self._cut)
+
+    def _end(self, cut: Cut) -> None:
+        self._proxy.made.append(cut)
+        self._cut = None
+        # Keep reading from the client, because closing a socket with unread data would reset it.
+        self.silent = True
+        self.other.silence()
+        self.other.reset()
+        if cut.ending is Ending.RST:
+            self.reset()
+            return
+        if cut.ending is Ending.HTTP:
+            self.transport.write(_HTTP_ERROR)
+        with contextlib.suppress(OSError):  # The client may have reset its connection.
+            self.transport.write_eof()
