@@ -68,6 +68,11 @@ _TLS_HINTS = {
     "IP address mismatch": "connect with a host name or address that the certificate lists",
     "expired": "renew it",
     "not yet valid": "check the system clock",
+    "key usage extension": (
+        "issue the CA's certificate again from the same key, with the extension keyUsage"
+        ' (deploy/docs/installation.md, "TLS")'
+    ),
+    "Key Identifier|marked critical": "issue that certificate again, as RFC 5280 requires it",
     "issuer|self.signed": "set SEATWARDEN_AMQP_CA_FILE to the issuing CA's certificate",
     "CERTIFICATE_REQUIRED": f"the broker requires {_SET_CERTIFICATE}",
     "HANDSHAKE_FAILURE": f"the broker may require {_SET_CERTIFICATE}",

@@ -274,19 +274,14 @@ async def test_disk_requirement_follows_the_retention() -> None:
 @pytest.mark.parametrize(
     ("version", "level"),
     [
-        ("3.10.8", Level.WARNING),
-        ("4.1.12", Level.WARNING),
-        ("4.2.5", Level.WARNING),
-        ("4.2.9", Level.WARNING),
-        ("4.2.10", Level.OK),
-        ("4.3.0+2.g1a2b3c4", Level.WARNING),
-        ("4.3.4", Level.WARNING),
-        ("4.3.5", Level.OK),
-        ("4.4.0", Level.OK),
+        ("3.9.29", Level.ERROR),
+        ("3.10.8", Level.OK),
+        ("4.3.0+2.g1a2b3c4", Level.OK),
         ("14.3.0", Level.OK),
+        ("unknown", Level.WARNING),
     ],
 )
-async def test_vulnerable_versions_are_a_warning(version: str, level: Level) -> None:
+async def test_only_a_version_that_does_not_work_is_an_error(version: str, level: Level) -> None:
     connection = await MemoryTransport(FaultyBroker()).connect()
     connection.broker_version = version
     [finding] = await check_version(connection, context())

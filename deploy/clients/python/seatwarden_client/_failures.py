@@ -16,6 +16,10 @@ from aiormq.exceptions import ChannelAccessRefused
 
 START_A_WORKER = "start a worker on this virtual host with `seatwarden run`"
 CUT_OFF = "the connection was cut off; check the broker, the network and any proxy"
+_NO_KEY_USAGE = (
+    "TLS: the certificate of the broker's CA lacks the extension keyUsage, which Python requires;"
+    " issue that certificate again from the same key, with keyUsage"
+)
 
 
 def describe(url: str, error: BaseException) -> tuple[str, BaseException | None]:
@@ -27,6 +31,8 @@ def describe(url: str, error: BaseException) -> tuple[str, BaseException | None]
     # aiormq gives no text if the socket ends between two frames, or during the TLS handshake.
     if type(error) in {Exception, AMQPConnectionError} and not error.args:
         return CUT_OFF, None
+    if "does not include key usage extension" in str(error):
+        return _NO_KEY_USAGE, None
     name = type(error).__name__
     if isinstance(error, (*CONNECTION_EXCEPTIONS, asyncio.CancelledError)):
         detail = str(error) or "the broker did not answer"
