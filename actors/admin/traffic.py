@@ -16,18 +16,18 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
-from msgspec.structs import asdict
+from msgspec import to_builtins
 
 from actors.admin import topology
 from actors.admin.findings import CheckContext
 from actors.broker.streams import StreamMissingError
 from actors.broker.topology import AUDIT
 from actors.broker.transport import Connection
-from actors.contract.audit import NOT_COVERED
+from actors.contract.audit import NOT_COVERED, Payload
+from actors.contract.audit import Event as RecordedEvent
 from actors.explain.ending import Ending, How
-from actors.explain.record import Event as RecordedEvent
-from actors.explain.record import Json, Payload, elapsed
-from actors.explain.story import Story, read_story
+from actors.explain.record import Json, elapsed, read_timeline
+from actors.explain.story import Story
 from actors.shard.gateways import GatewayStatus, find_without_heartbeats
 from actors.shard.shard import ENGINE_TIMEOUT
 from actors.timeline import late_reports, timeline
@@ -213,12 +213,12 @@ class Traffic:
             if not self.is_disrupted(at, at):
                 self._add_late_disconnect(record)
         else:
-            story = read_story(data)
+            story = Story(read_timeline(data))
             is_fallback = story.ending.how is How.FALLBACK
             if is_fallback and was_owed_decision(data["entries"], self.policies):
                 self._add_fallback(record["subject"], story)
             # A turn has no policy digest if its `turn.started` was refused or lost.
-            if story.policy.digest:
+            if story.timeline.policy.digest:
                 self._add_turn(record["subject"], story)
                 self._add_recorded_omissions(record["subject"], story)
 
@@ -306,14 +306,12 @@ class Traffic:
                 self._add_omissions(turn, seat.turn.policy, opening.payload)
 
     def _add_recorded_omissions(self, seat: str, story: Story) -> None:
-        policy = self.policies.by_digest.get(story.policy.digest) if self.policies else None
-        if story.opening and policy and not story.ending.uncovered:
-            start = {
-                name: value
-                for name, value in asdict(story.opening.payload).items()
-                if value is not None
-            }
-            self._add_omissions((seat, story.turn_id), policy, start)
+        policy = (
+            self.policies.by_digest.get(story.timeline.policy.digest) if self.policies else None
+        )
+        if story.timeline.opening and policy and not story.ending.uncovered:
+            start = to_builtins(story.timeline.opening.payload)
+            self._add_omissions((seat, story.timeline.turn_id), policy, start)
 
     def _add_omissions(
         self, turn: tuple[str, str], policy: Policy, start: Mapping[str, Any]
@@ -322,16 +320,16 @@ class Traffic:
             self.omissions[policy.name, omission].add(turn)
 
     def _add_fallback(self, seat: str, story: Story) -> None:
-        engine = process_name(story.events[-1].source)
-        self.fallbacks[engine].add((seat, story.turn_id, story.ending.at))
+        engine = process_name(story.timeline.events[-1].source)
+        self.fallbacks[engine].add((seat, story.timeline.turn_id, story.ending.at))
 
     def _add_turn(self, seat: str, story: Story) -> None:
         ending = story.ending
-        policy = story.policy
-        events = story.events
-        start = story.opening
+        policy = story.timeline.policy
+        events = story.timeline.events
+        start = story.timeline.opening
         self.recorded_policies[policy.digest] = policy.name
-        own_policy = story.replaced_policy or policy
+        own_policy = story.timeline.replaced_policy or policy
         self.recorded_policies[own_policy.digest] = own_policy.name
         if start and start.payload.policy is None:
             self.defaults.add(own_policy.digest)
@@ -341,16 +339,18 @@ class Traffic:
 
         if start and ending.uncovered in NOT_COVERED:
             remedy = _choose_coverage_remedy(start.payload, ending.uncovered)
-            self.uncovered[policy.name, ending.uncovered, remedy].add((seat, story.turn_id))
+            self.uncovered[policy.name, ending.uncovered, remedy].add(
+                (seat, story.timeline.turn_id)
+            )
         choice = story.unmatched_choice
         if choice and choice.verdict != "refused":  # A refusal has its own finding.
-            self.unmatched_choices[process_name(choice.source)].add((seat, story.turn_id))
+            self.unmatched_choices[process_name(choice.source)].add((seat, story.timeline.turn_id))
         if ending.by is None or ending.uncovered:
             # Either the turn has not closed, and will be recorded again when it does, or the
             # service did not time it.
             return
         self._add_recorded_events(events)
-        is_connect_due = elapsed(story.started_at, ending.reported_at) > MAX_DELAY
+        is_connect_due = elapsed(story.timeline.started_at, ending.reported_at) > MAX_DELAY
         # A turn that starts with `connected` set to false may rightly have no session, because the
         # player may have no socket. But an engine may send that value for every turn. So still
         # report the missing session if the player acted, which shows that they had a socket.
@@ -362,9 +362,9 @@ class Traffic:
         if arrivals and self.is_disrupted(min(arrivals), max(arrivals)):
             return
         self._add_report_delays(events)
-        facts = story.facts
+        facts = story.timeline.facts
         if ending.how is How.PLAYER and facts.presence == Presence.DISCONNECTED:
-            key = seat, story.player_id, facts.disconnected_at
+            key = seat, story.timeline.player_id, facts.disconnected_at
             self.acted_while_disconnected[key].append(from_rfc3339(ending.reported_at))
         if start:
             self._add_decision(seat, start, ending, events)

@@ -26,13 +26,14 @@ from typing import Any, NamedTuple
 import pydantic_core
 import sqlalchemy as sa
 import structlog
+from msgspec import to_builtins
 from prometheus_client import CollectorRegistry, Counter, Gauge
 from structlog.typing import FilteringBoundLogger
 
 from actors.archive import stories
 from actors.archive.chain import Record, append
 from actors.archive.database import Archive, ArchiveError, start_thread
-from actors.archive.records import MALFORMED, notice_id, to_record
+from actors.archive.records import MALFORMED, notice_id, read_event
 from actors.archive.schema import Kind, records, state, unreadable
 from actors.archive.verification import Progress
 from actors.broker.clock import Clock, SystemClock
@@ -40,8 +41,9 @@ from actors.broker.streams import StreamTimeoutError, find_end_offset, read_batc
 from actors.broker.topology import AUDIT
 from actors.broker.transport import Connection, Delivery, StreamPosition, Transport, TransportError
 from actors.contract.audit import GapData, UnreadableRecord
+from actors.explain.record import parse_time
 from actors.timeline import audit_messages
-from statecharts.base.time import SECOND, from_rfc3339, to_datetime, to_rfc3339
+from statecharts.base.time import SECOND, to_datetime, to_rfc3339
 
 QUIET_SECONDS = 5.0
 """After this long without a message, the archiver assumes that it has reached the stream's end."""
@@ -387,7 +389,7 @@ class Archiver:
             if _read_position(db) != position:
                 raise _OvertakenError
             count = append(db, decoder.decode(batch, gaps))
-            stories.fill(db)
+            stories.fill(db, decoder.values)
             notices = _store_notices(db, decoder.notices)
 
             position = position._replace(
@@ -410,7 +412,7 @@ class Archiver:
     def _report_notice(self, notice: Record) -> None:
         self._totals[notice["kind"]].inc()
         if notice["kind"] == Kind.GAP:
-            gap: GapData = notice["body"]
+            gap = notice["body"]
             self._log.error(
                 "archive_gap", reason=gap["reason"], since=gap["since"], until=gap["until"]
             )
@@ -439,6 +441,8 @@ class _Decoder:
         self.latest = covered_until
         self.notices: list[tuple[Record, bytes | None]] = []
         """Each notice, with the unreadable content that it describes, or None for a gap."""
+        self.values: dict[str, object] = {}
+        """Each record as a struct, by its id."""
         self._now = now
         self._open_gaps: list[dict[str, Any]] = []
 
@@ -463,9 +467,9 @@ class _Decoder:
             return
         for event in events:
             try:
-                record = to_record(event, self._now)
+                record, value = read_event(event, self._now)
                 if "time" in event:
-                    self._observe(min(from_rfc3339(event["time"]), self._now))
+                    self._observe(min(parse_time(event["time"]), self._now))
             except MALFORMED as error:
                 reason = f"missing field {error}" if isinstance(error, KeyError) else str(error)
                 content = pydantic_core.to_json(event)
@@ -474,6 +478,7 @@ class _Decoder:
                 if record is not None and record["kind"] == Kind.GAP:  # A worker has lost data.
                     self.notices.append((record, None))
                 elif record is not None:
+                    self.values.setdefault(record["id"], value)
                     yield record
 
     def _observe(self, time: int) -> None:
@@ -500,7 +505,7 @@ class _Decoder:
         content: bytes | None = None,
     ) -> dict[str, Any]:
         id_ = notice_id(kind, body, content or delivery.body)
-        record = {"id": id_, "kind": kind.value, "time": self._now, "body": body}
+        record = {"id": id_, "kind": kind.value, "time": self._now, "body": to_builtins(body)}
         self.notices.append((record, content))
         return record
 

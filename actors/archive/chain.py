@@ -14,7 +14,7 @@ import json
 import re
 import secrets
 import zlib
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from itertools import islice
 from typing import Any
@@ -37,6 +37,7 @@ BATCH_SIZE = 500
 _MAX_BODY_BYTES = 32 << 20
 _EMPTY_ROW = dict.fromkeys(records.c.keys())
 _SCALARS = sorted(_EMPTY_ROW.keys() - {"body", "prev_hash", "hash"})
+_COLUMN_ENCODER = json.JSONEncoder(separators=(",", ":"), check_circular=False)
 # Matches each `player_id` key, and captures its value. Text inside a JSON string cannot be mistaken
 # for that key, because its quotes are escaped. The pattern starts with a literal, which `re` can
 # search for quickly. If it started with the lookbehind, `re` would try that at every byte.
@@ -49,7 +50,7 @@ def record_hash(row: Mapping[Any, Any]) -> bytes:
     Null columns are left out, so that adding a column does not change the hashes of old records.
     """
     values = {name: row[name] for name in _SCALARS if row[name] is not None}
-    columns = json.dumps(values, separators=(",", ":")).encode()
+    columns = _COLUMN_ENCODER.encode(values).encode()
     return hashlib.sha256(row["prev_hash"] + columns + row["body"]).digest()
 
 
@@ -115,7 +116,7 @@ def append(connection: sa.Connection, new: Iterable[Record]) -> int:
             player = row.pop("player_id", None)
             if player is not None:
                 row["player_ref"] = refs[player]
-            row["body"] = zlib.compress(_replace_players(entry["body"], refs))
+            row["body"] = zlib.compress(replace_players(entry["body"], refs))
             head = record_hash(row)
             row["hash"] = head
             rows.append(row)
@@ -144,16 +145,9 @@ def decompress(body: bytes) -> bytes:
     return text
 
 
-def load_bodies(connection: sa.Connection, texts: Sequence[bytes]) -> list[Any]:
-    """Decode the decompressed bodies of records that have passed `records.check_record`.
-
-    Each player reference is replaced by the player's id, or by `ERASED` if the id has been erased.
-    """
-    refs: set[str] = set()
-    for text in texts:
-        refs.update(find_players(text))
-    ids = dict[str, str](look_up(connection, refs, players.c.ref, players.c.player_id))
-    return [pydantic_core.from_json(_replace_players(text, ids)) for text in texts]
+def look_up_players(connection: sa.Connection, refs: Iterable[str]) -> dict[str, str]:
+    """Return the players' ids by their references, except those that have been erased."""
+    return dict[str, str](look_up(connection, refs, players.c.ref, players.c.player_id))
 
 
 def _register_players(connection: sa.Connection, batch: Iterable[Record]) -> dict[str, str]:
@@ -180,7 +174,9 @@ def find_players(body: bytes) -> list[str]:
     return [pydantic_core.from_json(text) for text in _PLAYER_ID.findall(body)]
 
 
-def _replace_players(body: bytes, names: Mapping[str, str]) -> bytes:
+def replace_players(body: bytes, names: Mapping[str, str]) -> bytes:
+    """Replace the value of each `player_id` field in compact JSON, by default with `ERASED`."""
+
     def replace(match: re.Match[bytes]) -> bytes:
         old_name = pydantic_core.from_json(match[1])
         return b'"player_id":' + pydantic_core.to_json(names.get(old_name, ERASED))

@@ -3,16 +3,16 @@
 import codecs
 import csv
 import json
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator, Sequence
 from enum import StrEnum
 from typing import Any, BinaryIO
 
 import sqlalchemy as sa
 
-from actors.archive import chain
+from actors.archive import chain, stories
 from actors.archive.queries import hide_cards
-from actors.archive.records import MALFORMED, Row, invalid_record, load_records, skip
-from actors.archive.schema import records
+from actors.archive.records import MALFORMED, Row, Stored, invalid_record, load_records, skip
+from actors.archive.schema import JUDGEMENTS, Kind, records
 from statecharts.base.formatting import escape_unprintable
 from statecharts.base.time import to_rfc3339
 
@@ -69,17 +69,23 @@ def export(
     return count
 
 
-def _read_batch(db: sa.Connection, rows: Iterable[Row]) -> Iterator[dict[str, Any]]:
-    for row, body in load_records(db, rows):
+def _read_batch(db: sa.Connection, rows: Sequence[Row]) -> Iterator[dict[str, Any]]:
+    judged = stories.find_rows(db, [row["seq"] for row in rows])
+    for stored in load_records(db, rows):
+        row = stored.row
         try:
-            fields = _to_fields(db, row, body)
+            fields = _to_fields(db, stored)
         except MALFORMED as error:
             skip(db, row, invalid_record(row, error))
-        else:
-            yield fields
+            continue
+        if row["kind"] == Kind.TURN:
+            story = judged.get(row["seq"]) or stories.derive_row(stored.value)
+            fields |= {name: story[name] for name in JUDGEMENTS}
+        yield fields
 
 
-def _to_fields(db: sa.Connection, row: Row, body: dict[str, Any]) -> dict[str, Any]:
+def _to_fields(db: sa.Connection, stored: Stored) -> dict[str, Any]:
+    row, body, _ = stored
     data = body.get("data", {})
     hide_cards(db, data)
 

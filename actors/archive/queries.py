@@ -12,16 +12,25 @@ from itertools import permutations
 from typing import Any, Concatenate, NamedTuple
 
 import sqlalchemy as sa
+from msgspec import to_builtins
 
 from actors.archive.database import ArchiveError, skipped_records
-from actors.archive.records import MALFORMED, Row, invalid_record, load_records, skip
+from actors.archive.records import Row, Stored, load_records
 from actors.archive.schema import Kind, players, records, state, stories
 from actors.archive.stories import KINDS, find_backlog
-from actors.archive.turns import check_explainable, load_turns
-from actors.contract.audit import GapData, PolicyRecord, TimelineRecord
+from actors.archive.turns import Turn, load_turns
+from actors.contract.audit import GapData, PolicyRecord
 from actors.explain.ending import ACKNOWLEDGED, NOTABLE_DELAY
-from actors.explain.record import HIDDEN_CARD, HIDDEN_OTHER_CARD, Json
-from actors.explain.story import PublishedDecision, read_story
+from actors.explain.record import (
+    HIDDEN_CARD,
+    HIDDEN_OTHER_CARD,
+    Json,
+    TimelineRecord,
+    parse_time,
+    read_record,
+    read_timeline,
+)
+from actors.explain.story import PublishedDecision, Story
 from statecharts.base.formatting import escape_unprintable
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
@@ -99,7 +108,7 @@ IS_PLAYED_AGAIN = sa.exists().where(
 )
 _late = stories.alias("late")
 _MAY_BE_LOSS = sa.or_(
-    sa.exists().where(stories.c.seq == records.c.seq, stories.c.loss.is_not(None)),
+    sa.exists().where(stories.c.seq == records.c.seq, stories.c.loss_time.is_not(None)),
     # A late report is a record of its own, so the timeline's row does not show it.
     records.c.decided_at.is_not(None)
     & sa.exists().where(
@@ -184,7 +193,7 @@ class Cursor(NamedTuple):
 class Page(NamedTuple):
     """Turn records, newest first, and the cursor for older ones if there are any."""
 
-    turns: list[TimelineRecord]
+    turns: list[Turn]
     next: Cursor | None
 
 
@@ -210,8 +219,8 @@ class Coverage(NamedTuple):
             sentences.append(f"Records dated before {to_rfc3339(self.pruned_before)} were pruned.")
 
         for gap in self.gaps[:_MAX_GAPS_SHOWN]:
-            since = gap["since"] or "its start"
-            sentences.append(f"It has a gap from {since} to {gap['until']} ({gap['reason']}).")
+            since = gap.since or "its start"
+            sentences.append(f"It has a gap from {since} to {gap.until} ({gap.reason}).")
         if earlier := self.gaps[_MAX_GAPS_SHOWN:]:
             sentences.append(f"Earlier gaps: {len(earlier)}.")
         if self.unreadable:
@@ -297,13 +306,13 @@ def find_losses(
 ) -> Page:
     """Like `find_turns`, for the turns that a player lost while the operator was at fault."""
     require_stories(db, turns.since)
-    found: list[TimelineRecord] = []
+    found: list[Turn] = []
     while True:
         wanted = limit - len(found)
         rows = _list_turns(db, turns, wanted + 1, before, _MAY_BE_LOSS, ~IS_PLAYED_AGAIN)
         page = list(rows)[:wanted]
         candidates = _load_combined(db, [rows[cursor] for cursor in page])
-        found += [turn for turn in candidates if read_story(turn["data"]).loss]
+        found += [turn for turn in candidates if turn.story.loss]
         before = page[-1] if len(rows) > wanted else None
         if before is None or len(found) == limit:
             return Page(found, before)
@@ -343,7 +352,7 @@ def find_known_ids(db: sa.Connection, texts: Iterable[str]) -> set[str]:
 
 
 @_repeat_after_skips
-def find_first_turn(db: sa.Connection, turns: TurnFilter) -> TimelineRecord | None:
+def find_first_turn(db: sa.Connection, turns: TurnFilter) -> Turn | None:
     """Return the combined record of the turn that has the earliest matching timeline.
 
     A link to a turn has the time of one of its timelines as `turns.since`. It stays valid when the
@@ -354,15 +363,22 @@ def find_first_turn(db: sa.Connection, turns: TurnFilter) -> TimelineRecord | No
     return next(iter(_load_combined(db, rows)), None)
 
 
-def _load_combined(db: sa.Connection, rows: list[Row]) -> list[TimelineRecord]:
-    stored = load_records(db, rows)
-    loaded = load_turns(db, {row["turn_key"] for row, _ in stored})
+def _load_combined(db: sa.Connection, rows: list[Row]) -> list[Turn]:
+    loaded = load_turns(db, {row["turn_key"] for row in rows if row["turn_key"]})
+    # `load_turns` has checked these rows too, unless their key is missing.
+    load_records(db, [row for row in rows if not row["turn_key"]])
     combined = []
-    for row, _ in stored:
-        if turn := loaded[row["turn_key"]].get(row["started_at"]):
-            hide_cards(db, turn["data"])
-            combined.append(turn)
+    for row in rows:
+        for record in loaded[row["turn_key"]]:
+            is_same = parse_time(record.data.started_at) == row["started_at"]
+            if is_same and row["seq"] not in skipped_records(db):
+                combined.append(_to_turn(db, record))
     return combined
+
+
+def _to_turn(db: sa.Connection, record: TimelineRecord) -> Turn:
+    event = to_builtins(record)
+    return Turn.of(read_record(event) if hide_cards(db, event["data"]) else record)
 
 
 def _represents_turn() -> Condition:
@@ -407,35 +423,33 @@ def find_decisions(
         query = query.where(~sa.exists().where(decided, is_settled))
     conditions = turns.dated_conditions(_DECISION_TIME, _MAX_HOLD)
     stored = _read(db, query.where(*conditions).limit(limit))
-    loaded = load_turns(db, {row["turn_key"] for row, _ in stored})
+    loaded = load_turns(db, {item.row["turn_key"] for item in stored})
 
     decisions = []
-    for row, event in stored:
-        story = None
-        if turn := _find_decided_turn(loaded[row["turn_key"]].values(), event["data"]):
-            hide_cards(db, turn["data"])
-            story = read_story(turn["data"])
+    for row, event, _ in stored:
+        record = _find_decided_turn(loaded[row["turn_key"]], event["data"])
+        story = _to_turn(db, record).story if record else None
         hide_cards(db, event["data"])
         decisions.append(PublishedDecision(event, story))
     return decisions
 
 
 @_repeat_after_skips
-def find_decided_turns(db: sa.Connection, limit: int) -> list[TimelineRecord]:
+def find_decided_turns(db: sa.Connection, limit: int) -> list[Turn]:
     """Return the turns of the latest `limit` decisions, newest first, as `find_turns` does.
 
     The query selects decision records, and then loads their timelines. Searching the timelines
     directly would also read all those without a decision, of which there can be millions.
     """
     stored = _read(db, _select(Kind.DECISION).limit(limit))
-    loaded = load_turns(db, {row["turn_key"] for row, _ in stored})
-    turns: list[TimelineRecord] = []
-    for row, event in stored:
-        turn = _find_decided_turn(loaded[row["turn_key"]].values(), event["data"])
-        if turn and turn not in turns:
-            hide_cards(db, turn["data"])
-            turns.append(turn)
-    return sorted(turns, key=lambda turn: read_story(turn["data"]).time, reverse=True)
+    loaded = load_turns(db, {item.row["turn_key"] for item in stored})
+    found: list[TimelineRecord] = []
+    for row, event, _ in stored:
+        record = _find_decided_turn(loaded[row["turn_key"]], event["data"])
+        if record and record not in found:
+            found.append(record)
+    turns = [_to_turn(db, record) for record in found]
+    return sorted(turns, key=lambda turn: turn.story.time, reverse=True)
 
 
 def _find_decided_turn(
@@ -443,7 +457,7 @@ def _find_decided_turn(
 ) -> TimelineRecord | None:
     """Return the turn whose timeline has a published decision."""
     for timeline in timelines:
-        entry = read_story(timeline["data"]).decision
+        entry = timeline.data.decision
         if entry is None:
             continue
         # Compare the action as well as the deadline. Otherwise someone could append a forged
@@ -455,7 +469,8 @@ def _find_decided_turn(
 
 def find_moved_deadlines(db: sa.Connection, turns: TurnFilter, limit: int) -> list[Json]:
     """Return up to `limit` deadlines that outages moved, newest first, except in shadow turns."""
-    return _load(db, Kind.MOVED_DEADLINE, IS_LIVE, *turns.conditions(), limit=limit)
+    found = _load(db, Kind.MOVED_DEADLINE, IS_LIVE, *turns.conditions(), limit=limit)
+    return [item.body for item in found]
 
 
 @_repeat_after_skips
@@ -468,7 +483,7 @@ def describe_refusals(db: sa.Connection, turns: TurnFilter) -> list[str]:
     query = _select(Kind.REFUSAL).limit(_MAX_EVENTS_SHOWN)
     found = {}
     for alternative in _assign_ids(turns):
-        for row, event in _read(db, query.where(*alternative.conditions())):
+        for row, event, _ in _read(db, query.where(*alternative.conditions())):
             found[Cursor(row["time"], row["seq"])] = event
     latest = sorted(found)[-_MAX_EVENTS_SHOWN:]
     return [_describe_refusal(found[cursor]) for cursor in latest]
@@ -484,39 +499,32 @@ def _describe_refusal(event: Json) -> str:
 
 def policy_text(db: sa.Connection, digest: str) -> str | None:
     """Return the YAML text of the policy with this digest, if the archive has it."""
-    found: list[PolicyRecord] = _load(db, Kind.POLICY, records.c.id == digest)
+    found = _load(db, Kind.POLICY, records.c.id == digest)
     if not found:
         return None
-    return found[0]["data"]["text"]
+    policy: PolicyRecord = found[0].value
+    return policy.data.text
 
 
 def coverage(db: sa.Connection) -> Coverage:
     """Return the period that the archive covers."""
     period = db.execute(sa.select(state.c.covered_since, state.c.covered_until)).first()
     since, until = period or (None, None)
-    gaps = _load(db, Kind.GAP)
+    gaps = [item.value for item in _load(db, Kind.GAP)]
     unreadable = sa.select(sa.func.count()).where(records.c.kind == Kind.UNREADABLE)
     cutoff = sa.select(sa.func.max(records.c.pruned_before)).where(records.c.kind == Kind.PRUNE)
     return Coverage(since, until, gaps, db.execute(unreadable).scalar_one(), db.scalar(cutoff))
 
 
 @_repeat_after_skips
-def _load(db: sa.Connection, kind: Kind, *where: Condition, limit: int | None = None) -> list[Any]:
-    query = _select(kind).where(*where).limit(limit)
-    return [body for _, body in _read(db, query)]
+def _load(
+    db: sa.Connection, kind: Kind, *where: Condition, limit: int | None = None
+) -> list[Stored]:
+    return _read(db, _select(kind).where(*where).limit(limit))
 
 
-def _read(db: sa.Connection, query: sa.Select[*tuple[Any, ...]]) -> list[tuple[Row, Any]]:
-    """Return the selected records that readers can show, each with its body."""
-    stored = []
-    for row, body in load_records(db, _fetch(db, query)):
-        try:
-            check_explainable(row["kind"], body)
-        except MALFORMED as error:
-            skip(db, row, invalid_record(row, error))
-        else:
-            stored.append((row, body))
-    return stored
+def _read(db: sa.Connection, query: sa.Select[*tuple[Any, ...]]) -> list[Stored]:
+    return load_records(db, _fetch(db, query))
 
 
 def _fetch(db: sa.Connection, query: sa.Select[*tuple[Any, ...]]) -> list[Row]:
@@ -560,20 +568,26 @@ def _locate_cards(data: Json) -> Iterator[tuple[Any, str]]:
             yield payload, "chosen"
 
 
-def hide_cards(db: sa.Connection, data: Json) -> None:
-    """Replace the cards in a timeline or a decision, unless its hand is known to have ended."""
+def hide_cards(db: sa.Connection, data: Json) -> bool:
+    """Replace the cards in a timeline or a decision, unless its hand is known to have ended.
+
+    Returns:
+        Whether anything was replaced.
+    """
     places = list(_locate_cards(data))
     if not places:
-        return
+        return False
 
     # Ignore hands that ended before this turn, because an engine may reuse a hand's id.
     since = from_rfc3339(data.get("started_at") or data["deadline"])
     hand = TurnFilter(table=data["table_id"], hand=data["hand_id"], since=since)
-    if not _load(db, Kind.HAND_END, *hand.conditions(), limit=1):
-        # If the engine discarded a different card, its `turn.acted` (the payload with `by`) gets a
-        # different placeholder. Otherwise the two cards would look equal, and the explanation would
-        # give the decision's reason for a card that the decision did not name.
-        has_other_card = "entries" in data and read_story(data).ending.has_other_card
-        for item, key in places:
-            is_other = has_other_card and "by" in item
-            item[key] = HIDDEN_OTHER_CARD if is_other else HIDDEN_CARD
+    if _load(db, Kind.HAND_END, *hand.conditions(), limit=1):
+        return False
+    # If the engine discarded a different card, its `turn.acted` (the payload with `by`) gets a
+    # different placeholder. Otherwise the two cards would look equal, and the explanation would
+    # give the decision's reason for a card that the decision did not name.
+    has_other_card = "entries" in data and Story(read_timeline(data)).ending.has_other_card
+    for item, key in places:
+        is_other = has_other_card and "by" in item
+        item[key] = HIDDEN_OTHER_CARD if is_other else HIDDEN_CARD
+    return True

@@ -4,6 +4,9 @@ A record has a body, which is the event, and columns that are derived from the b
 report rely on the columns. A valid hash does not prove that the columns are right, because the
 writer of a record also computes its hash. So readers and `verify` derive the columns again from the
 body, and compare them with the stored ones.
+
+The columns must therefore keep their values for every record that any release has written. They
+hold only plain facts, such as ids and times. Every judgement about a turn is in `stories`.
 """
 
 import hashlib
@@ -13,20 +16,28 @@ from decimal import Decimal
 from functools import lru_cache
 from typing import Any, NamedTuple
 
+import msgspec
 import pydantic_core
 import sqlalchemy as sa
 import yaml
 
-from actors.archive.chain import Record, decompress, find_players, load_bodies, record_hash
-from actors.archive.columns import derive_message_columns, derive_turn_columns
+from actors.archive.bodies import DecisionFields, read_body
+from actors.archive.chain import (
+    ERASED,
+    Record,
+    decompress,
+    find_players,
+    look_up_players,
+    record_hash,
+    replace_players,
+)
 from actors.archive.database import ArchiveError, skipped_records
-from actors.archive.schema import BOUNDS, Kind, records, turn_key
-from actors.contract.audit import ComparisonData, PolicyData, PolicyVersion
-from actors.explain.record import Json, parse_time
-from actors.explain.story import Story, read_story
+from actors.archive.schema import BOUNDS, JUDGEMENTS, Kind, records, turn_key
+from actors.contract import audit
+from actors.explain.record import Json, Timeline, parse_time
 from actors.timeline import audit_messages, gaps, hands, late_reports, shadow, timeline
 from statecharts.base.digests import digest128
-from statecharts.base.formatting import escape_unprintable
+from statecharts.base.formatting import escape_unprintable, process_name
 from statecharts.base.states import Trigger
 from statecharts.messages.payloads import MAX_STRING_LENGTH
 from statecharts.policies.fields import JOURNAL_CONTEXT
@@ -50,37 +61,7 @@ _KINDS = {
     "seatwarden.seat.advice.v1": None,
     "seatwarden.turn.uncovered.v1": None,
 }
-_IDS = {"table_id": str, "seat": int, "hand_id": str, "turn_id": str, "player_id": str}
-_REQUIRED: dict[Kind, dict[str, type]] = {
-    Kind.TURN: _IDS,  # `read_story` checks the other fields.
-    Kind.DECISION: {
-        **_IDS,
-        "policy": dict,
-        "action": str,
-        "rule": str,
-        "deadline": str,
-        "late_ms": int,
-    },
-    Kind.LATE_DISCONNECT: {
-        **_IDS,
-        "started_at": str,
-        "trigger": str,
-        "gateway": str,
-        "disconnected_at": str,
-        "missed": str,
-        "by_operator": bool,
-    },
-    Kind.LATE_RECONNECT: {**_IDS, "started_at": str, "gateway": str, "reconnected_at": str},
-    Kind.COMPARISON: {**_IDS, "policy": dict, "result": str, "returned": bool, "revision": int},
-    Kind.MOVED_DEADLINE: {**_IDS, "to": str, "until": object},
-    Kind.REFUSAL: {"turn_id": str, "code": str, "detail": str},
-    Kind.POLICY: {"name": str, "digest": str, "text": str},
-    Kind.GAP: {"reason": str, "since": object, "until": str},
-    Kind.UNREADABLE: {"reason": str, "offset": int},
-    Kind.HAND_END: {"table_id": str, "hand_id": str},
-    Kind.PRUNE: {"user": str, "reason": str, "through": int, "hash": str},
-    Kind.ERASURE: {"user": str, "reason": str, "unreadable": list},
-}
+_IDS = ("table_id", "seat", "hand_id", "turn_id", "player_id")
 _MAX_WARNINGS = 10
 _MAX_POT = 10**9
 """The cap on the `pot` column, in hundredths of a big blind.
@@ -96,17 +77,32 @@ _INTEGER_BOUNDS = {
 } | BOUNDS
 _CHAIN_COLUMNS = {"seq", "body", "prev_hash", "hash"}
 _DERIVED = [column.name for column in records.c if column.name not in _CHAIN_COLUMNS]
+_TURN_DERIVED = [name for name in _DERIVED if name not in JUDGEMENTS]
+_NO_TIMELINE = dict.fromkeys(
+    (
+        "entry_count",
+        "shadow",
+        "disconnects",
+        "returned",
+        "extra_ms",
+        "protected",
+        "free_ms",
+        "free_protection",
+    ),
+    0,
+)
 MALFORMED = (ArithmeticError, AttributeError, LookupError, TypeError, ValueError)
 """The errors that reading a malformed CloudEvent can raise."""
 
 
-class Content(NamedTuple):
-    """The content of a stored record, with players as references."""
+class Stored(NamedTuple):
+    """A stored record that has been checked."""
 
-    text: bytes
+    row: Row
     body: Any
-    story: Story | None
-    """The story, if the record is a timeline."""
+    """The body as JSON types, with any fields that a later release has added."""
+    value: Any
+    """The body as the struct for its kind."""
 
 
 class VerificationError(ArchiveError):
@@ -127,44 +123,51 @@ def to_record(event: Json, now: int = 0) -> Record | None:
         event: The CloudEvent.
         now: The time to give a policy, which has none of its own.
     """
-    record, _ = _derive(event, now)
-    if record:
-        text = pydantic_core.to_json(event)
-        pydantic_core.from_json(text, allow_inf_nan=False)  # Readers must be able to parse it.
-        for player_id in find_players(text):
-            _check_value("player_id", player_id)
+    record, _ = read_event(event, now)
     return record
 
 
-def _derive(event: Json, now: int) -> tuple[Record | None, Story | None]:
-    """Return the record for a CloudEvent and, if it is a timeline, its story."""
+def read_event(event: Json, now: int) -> tuple[Record | None, Any]:
+    """Like `to_record`, but return the result of `read_body` too."""
+    record, value = _derive(event, now)
+    if record is None:
+        return None, None
+    for name, item in record.items():
+        if name != "body" and (item is not None or name == "id"):
+            _check_value(name, item)
+    text = pydantic_core.to_json(record["body"])
+    pydantic_core.from_json(text, allow_inf_nan=False)  # Readers must be able to parse it.
+    for player_id in find_players(text):
+        _check_value("player_id", player_id)
+    return record, value
+
+
+def _derive(event: Json, now: int) -> tuple[dict[str, Any] | None, Any]:
     if event["type"] not in _KINDS:
         raise ValueError("unknown type; upgrade the archiver before the workers")
     kind = _KINDS[event["type"]]
     data = event["data"]
     if kind is None or not _is_kept(kind, data):
         return None, None
-    _check_fields(kind, data)
+    # Store a worker's gap in the same form as the archiver's own gaps.
+    body = data if kind is Kind.GAP else event
+    value = read_body(kind, body)
 
-    time = now if kind is Kind.POLICY else parse_time(event["time"])
-    row: dict[str, Any] = {"id": event["id"], "time": time}
-    story = read_story(data) if kind is Kind.TURN else None
-    if kind is Kind.HAND_END:
-        row |= {name: data.get(name) for name in _IDS}
-    elif "turn_id" in _REQUIRED[kind]:
-        row |= {name: data.get(name) for name in _IDS}
-        row |= derive_turn_columns(story) if story else derive_message_columns(data)
-        row["turn_key"] = turn_key(data)
-    row |= _own_columns(kind, data)
-    for name, value in row.items():
-        if value is not None or name == "id":
-            _check_value(name, value)
-
-    body = event
-    if kind is Kind.GAP:  # Store a worker's gap in the same form as the archiver's own gaps.
-        row["time"] = parse_time(data["until"])
-        body = data
-    return {**row, "kind": kind.value, "body": body}, story
+    row: dict[str, Any] = {"id": event["id"], "kind": kind.value, "body": body}
+    match kind:
+        case Kind.TURN:
+            row |= _id_columns(data) | _turn_columns(value.data)
+        case Kind.GAP:
+            row["time"] = parse_time(value.until)
+        case Kind.POLICY:
+            _check_policy(value.data)
+            row |= {"id": value.data.digest, "time": now, **_policy_columns(value.data)}
+        case Kind.HAND_END:
+            row |= {"time": parse_time(value.time), **msgspec.structs.asdict(value.data)}
+        case _:
+            row |= _id_columns(data) | _message_columns(data) | {"time": parse_time(value.time)}
+            row |= _own_columns(value.data)
+    return row, value
 
 
 def _is_kept(kind: Kind, data: Json) -> bool:
@@ -175,10 +178,11 @@ def _is_kept(kind: Kind, data: Json) -> bool:
     return True
 
 
-def notice_id(kind: Kind, body: Json, content: bytes) -> str:
+def notice_id(kind: Kind, body: audit.GapData | audit.UnreadableRecord, content: bytes) -> str:
     """Return the id of the archiver's own record of a gap or of unreadable content."""
     digest = hashlib.sha256(content).hexdigest()
-    return digest128(kind.value, body["offset"], digest, body.get("since"))
+    since = body.since if isinstance(body, audit.GapData) else None
+    return digest128(kind.value, body.offset, digest, since)
 
 
 def check_hash(row: Row) -> None:
@@ -194,29 +198,46 @@ def check_hash(row: Row) -> None:
         raise VerificationError("record_altered", row["seq"], f"was altered; it now has {ids}")
 
 
-def check_record(row: Row) -> Any:  # noqa: ANN401 - JSON
-    """Check a stored record's hash and columns, and return its body with players as references.
+def check_record(row: Row) -> Any:  # noqa: ANN401 - its type depends on the row's kind
+    """Check a stored record's hash and columns, and return the result of `read_body`.
 
     Raises:
         VerificationError: If it was edited, or the archiver would not have stored it like this.
     """
     check_hash(row)
-    return read_content(row).body
+    return read_content(row, read_text(row), row["player_ref"]).value
 
 
-def read_content(row: Row) -> Content:
-    """Return a stored record's content, or raise `VerificationError` if a column contradicts it."""
+def read_text(row: Row) -> bytes:
+    """Return a stored record's JSON, with players as references, or raise `VerificationError`."""
     try:
-        text = decompress(row["body"])
-        body = pydantic_core.from_json(text, allow_inf_nan=False)
-        expected, story = _derive_columns(row, body)
-    except (zlib.error, *MALFORMED) as error:
+        return decompress(row["body"])
+    except (zlib.error, TypeError) as error:
         raise invalid_record(row, error) from error
-    differing = [name for name in _DERIVED if row[name] != expected.get(name)]
-    if differing:
-        names = ", ".join(differing)
-        raise VerificationError("record_invalid", row["seq"], f"contradicts its body in {names}")
-    return Content(text, body, story)
+
+
+def read_content(row: Row, text: bytes, player: str | None) -> Stored:
+    """Parse a stored record, or raise `VerificationError` if a column contradicts its body.
+
+    Args:
+        row: The record.
+        text: Its JSON.
+        player: What stands in `text` for the player in the column `player_ref`.
+    """
+    try:
+        body = pydantic_core.from_json(text, allow_inf_nan=False)
+        expected, value = _derive_columns(row, body)
+    except MALFORMED as error:
+        raise invalid_record(row, error) from error
+    if expected.get("player_id") == player and player is not None:
+        expected["player_ref"] = row["player_ref"]
+    elif expected.get("player_id") is not None:
+        expected["player_ref"] = ""
+    names = _TURN_DERIVED if row["kind"] == Kind.TURN else _DERIVED
+    if differing := [name for name in names if row[name] != expected.get(name)]:
+        problem = f"contradicts its body in {', '.join(differing)}"
+        raise VerificationError("record_invalid", row["seq"], problem)
+    return Stored(row, body, value)
 
 
 def invalid_record(row: Row, error: Exception) -> VerificationError:
@@ -225,20 +246,37 @@ def invalid_record(row: Row, error: Exception) -> VerificationError:
     return VerificationError("record_invalid", row["seq"], f"cannot be read: {cause}")
 
 
-def load_records(db: sa.Connection, rows: Iterable[Row]) -> list[tuple[Row, Any]]:
-    """Return the rows that pass `check_record`, each with its body, and `skip` the others."""
-    valid = []
-    texts = []
+def load_records(db: sa.Connection, rows: Iterable[Row]) -> list[Stored]:
+    """Return the rows that pass `check_record`, with the players' ids, and `skip` the others."""
+    intact = []
+    refs: set[str] = set()
     for row in rows:
         try:
             check_hash(row)
-            texts.append(read_content(row).text)
+            text = read_text(row)
+            refs.update(read_players(row, text))
         except VerificationError as error:
             skip(db, row, error)
         else:
-            valid.append(row)
-    bodies = load_bodies(db, texts)
-    return list(zip(valid, bodies, strict=True))
+            intact.append((row, text))
+
+    ids = look_up_players(db, refs)
+    stored = []
+    for row, text in intact:
+        player = row["player_ref"] and ids.get(row["player_ref"], ERASED)
+        try:
+            stored.append(read_content(row, replace_players(text, ids), player))
+        except VerificationError as error:
+            skip(db, row, error)
+    return stored
+
+
+def read_players(row: Row, text: bytes) -> list[str]:
+    """Return the player references in a stored record's JSON, or raise `VerificationError`."""
+    try:
+        return find_players(text)
+    except ValueError as error:
+        raise invalid_record(row, error) from error
 
 
 def skip(db: sa.Connection, row: Row, error: VerificationError) -> None:
@@ -255,35 +293,28 @@ def describe_skipped(db: sa.Connection) -> list[str]:
     return [*warnings[:_MAX_WARNINGS], advice]
 
 
-def _derive_columns(row: Row, body: Json) -> tuple[Record, Story | None]:
-    """Return the columns that a stored record should have, given its body, and any story.
+def _derive_columns(row: Row, body: Json) -> tuple[dict[str, Any], Any]:
+    """Return the columns that a stored record should have, and the result of `read_body`.
 
     Columns that cannot be derived from the body are copied from `row`.
     """
     kind = Kind(row["kind"])
+    if kind not in {Kind.PRUNE, Kind.ERASURE, Kind.GAP, Kind.UNREADABLE}:
+        record, value = _derive(body, row["time"])
+        if record is None:
+            raise ValueError("the archive does not keep such events")
+        return record, value
+
+    value = read_body(kind, body)
     given = {name: row[name] for name in ("id", "kind", "time")}
-    if kind in {Kind.PRUNE, Kind.ERASURE}:
-        # On PostgreSQL, only the database's owner can append these two kinds, so their columns are
-        # taken on trust.
+    if kind is Kind.GAP:
+        given["time"] = parse_time(value.until)
+    elif kind is not Kind.UNREADABLE:
+        # On PostgreSQL, only the database's owner can append a prune or an erasure, so their
+        # columns are taken on trust.
         own = "pruned_before" if kind is Kind.PRUNE else "player_ref"
-        _check_fields(kind, body["data"])
-        return {**given, own: row[own]}, None
-    if kind in {Kind.GAP, Kind.UNREADABLE}:
-        _check_fields(kind, body)
-        if kind is Kind.GAP:
-            given["time"] = parse_time(body["until"])
-        return given, None
-
-    record, story = _derive(body, row["time"])
-    if record is None:
-        raise ValueError("the archive does not keep such events")
-    return {**record, "player_ref": record.get("player_id")}, story
-
-
-def _check_fields(kind: Kind, data: Json) -> None:
-    for name, expected in _REQUIRED[kind].items():
-        if not isinstance(data[name], expected):
-            raise TypeError(f"{name} must be of type {expected.__name__}")
+        given[own] = row[own]
+    return given, value
 
 
 @lru_cache(maxsize=256)  # Every audit message repeats its policies.
@@ -300,45 +331,70 @@ def _find_digest(text: str) -> str:
         raise ValueError("the policy is not valid YAML") from error
 
 
-def _own_columns(kind: Kind, data: Any) -> dict[str, Any]:  # noqa: ANN401 - its type depends on `kind`
-    """Return the columns that only some kinds of record have."""
-    match kind:
-        case Kind.POLICY:
-            _check_policy(data)
-            return {"id": data["digest"], **_policy_columns(data)}
-        case Kind.TURN:
-            columns = {}
-        case Kind.DECISION:
-            columns = {"time": parse_time(data["deadline"]), "late_ms": data["late_ms"]}
-        case Kind.COMPARISON:
-            columns = _comparison_columns(data)
-        case _:
-            return {}
-    return columns | _policy_columns(data["policy"])
-
-
-def _check_policy(policy: PolicyData) -> None:
+def _check_policy(policy: audit.PolicyData) -> None:
     # The archive keeps only the first text for each digest. Without this check, a forged text would
     # prevent the real one from being stored.
-    if _find_digest(policy["text"]) != policy["digest"]:
+    if _find_digest(policy.text) != policy.digest:
         raise ValueError("the policy's text does not match its digest")
 
 
-def _policy_columns(policy: PolicyVersion) -> dict[str, Any]:
-    return {"policy": policy["name"], "policy_digest": policy["digest"]}
+def _id_columns(data: Json) -> dict[str, Any]:
+    return {**{name: data.get(name) for name in _IDS}, "turn_key": turn_key(data)}
 
 
-def _comparison_columns(data: ComparisonData) -> dict[str, Any]:
+def _policy_columns(policy: audit.PolicyVersion) -> dict[str, Any]:
+    return {"policy": policy.name, "policy_digest": policy.digest}
+
+
+def _turn_columns(timeline: Timeline) -> dict[str, Any]:
     return {
-        "comparison": data["result"],
-        "engine_action": data["engine_action"],
-        "returned": int(data["returned"]),
-        "entry_count": data["revision"],
-        "disconnected_at": _parse_optional_time(data.get("disconnected_at")),
-        "returned_at": _parse_optional_time(data.get("returned_at")),
+        "time": parse_time(timeline.last_time),
+        "started_at": parse_time(timeline.started_at),
+        "decided_at": parse_time(timeline.decision.deadline) if timeline.decision else None,
+        "entry_count": len(timeline.entries) + timeline.omitted_entries,
+        "ended_by": timeline.closed_by,
+        "shadow": int(timeline.is_shadow),
+        "uncovered": timeline.uncovered,
+        **_policy_columns(timeline.policy),
+    }
+
+
+def _message_columns(data: Json) -> dict[str, Any]:
+    """Return the columns of any record that concerns a turn, but is not its timeline."""
+    if "entries" in data or "facts" in data:
+        raise ValueError("only a timeline has entries and facts")
+    return {
+        **_NO_TIMELINE,
+        "started_at": _parse_optional_time(data.get("started_at")),
+        "decided_at": _parse_optional_time(data.get("deadline")),
+        "rule": data.get("rule"),
+        "action": data.get("action"),
+        "gateway": process_name(data["gateway"]) if "gateway" in data else None,
+        "missed": data.get("missed"),
+    }
+
+
+def _own_columns(data: object) -> dict[str, Any]:
+    """Return the columns that only a decision or a comparison has."""
+    if isinstance(data, DecisionFields):
+        return {
+            "time": parse_time(data.deadline),
+            "late_ms": data.late_ms,
+            **_policy_columns(data.policy),
+        }
+    if not isinstance(data, audit.ComparisonData):
+        return {}
+    return {
+        "comparison": data.result,
+        "engine_action": data.engine_action,
+        "returned": int(data.returned),
+        "entry_count": data.revision,
+        "disconnected_at": _parse_optional_time(data.disconnected_at),
+        "returned_at": _parse_optional_time(data.returned_at),
         "shadow": 1,
-        "wait_ms": data["wait_ms"],
-        "pot": _parse_pot(data["pot_big_blinds"]),
+        "wait_ms": data.wait_ms,
+        "pot": _parse_pot(data.pot_big_blinds),
+        **_policy_columns(data.policy),
     }
 
 

@@ -29,19 +29,14 @@ _DAY = 86_400 * SECOND
 _COLUMN = records.c
 _COUNT = sa.func.count().label("count")
 _PLAYER = sa.func.coalesce(players.c.player_id, ERASED).label("player_id")
-_WITH_PLAYERS = records.outerjoin(players, players.c.ref == _COLUMN.player_ref)
+_STORY = stories.c
+_WITH_STORIES = records.outerjoin(stories, _STORY.seq == _COLUMN.seq)
+_WITH_PLAYERS = _WITH_STORIES.outerjoin(players, players.c.ref == _COLUMN.player_ref)
 _IS_LIVE = (_COLUMN.kind == Kind.TURN) & (_COLUMN.shadow == 0)
 _IS_SHADOW = (_COLUMN.kind == Kind.TURN) & (_COLUMN.shadow > 0)
-
-
-def _story(column: sa.Column[Any], table: sa.FromClause = records) -> sa.ScalarSelect[Any]:
-    query = sa.select(column).where(stories.c.seq == table.c.seq)
-    return query.correlate(table).scalar_subquery()
-
-
-_HAD_DISCONNECT = (_COLUMN.disconnects > 0) & (_story(stories.c.disconnected) > 0)
-_STANDS = _COLUMN.rule.is_not(None) & (_story(stories.c.stands) > 0) & ~IS_PLAYED_AGAIN
-_IS_UNCONFIRMED = _COLUMN.rule.is_not(None) & _COLUMN.ended_by.is_(None) & ~IS_PLAYED_AGAIN
+_HAD_DISCONNECT = _STORY.disconnects > 0
+_STANDS = _STORY.rule.is_not(None) & (_STORY.stands > 0) & ~IS_PLAYED_AGAIN
+_IS_UNCONFIRMED = _STORY.rule.is_not(None) & _COLUMN.ended_by.is_(None) & ~IS_PLAYED_AGAIN
 _IS_UNCOVERED = _COLUMN.uncovered.is_not(None)
 _IS_COVERED = sa.func.coalesce(_COLUMN.uncovered, "").not_in(NOT_COVERED)
 _IS_FALLBACK = (_COLUMN.ended_by == "fallback") & _IS_COVERED & ~IS_PLAYED_AGAIN
@@ -52,15 +47,15 @@ are left out.
 """
 _IS_TIMEOUT = _COLUMN.kind == Kind.COMPARISON
 _timeline = records.alias("timeline")
+_timeline_story = stories.alias("timeline_story")
 _IS_COSTLY = (
     (_COLUMN.missed != "nothing")
     & ~IS_PLAYED_AGAIN
     & ~sa.exists().where(
         _timeline.c.turn_key == _COLUMN.turn_key,
         _timeline.c.started_at == _COLUMN.started_at,
-        _story(stories.c.outcome, _timeline).in_(
-            (How.PLAYER, How.ENGINE, How.FALLBACK, How.NO_ACTION)
-        ),
+        _timeline_story.c.seq == _timeline.c.seq,
+        _timeline_story.c.outcome.in_((How.PLAYER, How.ENGINE, How.FALLBACK, How.NO_ACTION)),
     )
 )
 """Selects the late reports of disconnects that cost a player a grace period or protection.
@@ -89,6 +84,7 @@ class _Period(NamedTuple):
     conditions: list[Condition]
 
     def fetch(self, query: sa.Select[*tuple[Any, ...]]) -> Rows:
+        query = query.select_from(_WITH_PLAYERS)
         rows = self.db.execute(query.where(IS_BEST_RECORD, *self.conditions))
         return [dict(row) for row in rows.mappings()]
 
@@ -106,7 +102,7 @@ class _Period(NamedTuple):
 
     def rank_players(self, where: Condition, top: int, *columns: sa.Label[int]) -> Rows:
         """List the players with the highest values of the last column."""
-        query = sa.select(_PLAYER, *columns).select_from(_WITH_PLAYERS).where(where)
+        query = sa.select(_PLAYER, *columns).where(where)
         query = query.group_by(players.c.player_id, _COLUMN.player_ref)
         return self.fetch(query.order_by(columns[-1].desc(), _PLAYER).limit(top))
 
@@ -131,12 +127,12 @@ def build_report(
     late_reports = _Period(db, selection.dated_conditions(_REPORTED_TURN_TIME, _DAY))
     turns = sa.func.count().label("turns")
     disconnects = sa.func.count().filter(_HAD_DISCONNECT).label("disconnects")
-    returned = sa.func.count().filter((_COLUMN.returned > 0) & _HAD_DISCONNECT).label("returned")
+    returned = sa.func.count().filter(_STORY.returned > 0).label("returned")
     by_day = sa.select((turn_time() // _DAY).label("day"), turns, disconnects, returned)
     days = period.fetch(by_day.where(_IS_LIVE).group_by("day").order_by("day"))
     is_late = (_COLUMN.kind == Kind.LATE_DISCONNECT) & _IS_COSTLY
-    has_extra = _IS_LIVE & (_COLUMN.extra_ms > 0)
-    has_free = _IS_LIVE & (_COLUMN.free_ms > 0)
+    has_extra = _IS_LIVE & (_STORY.extra_ms > 0)
+    has_free = _IS_LIVE & (_STORY.free_ms > 0)
     applied = _IS_LIVE & _STANDS
     covered = coverage(db)
     return Report(
@@ -148,13 +144,13 @@ def build_report(
         disconnects=sum(row["disconnects"] for row in days),
         returned=sum(row["returned"] for row in days),
         days=[{**row, "day": to_rfc3339(row["day"] * _DAY)[:10]} for row in days],
-        actions=period.count_by(applied, _COLUMN.rule, _COLUMN.action),
+        actions=period.count_by(applied, _STORY.rule, _STORY.action),
         unconfirmed=period.count(_IS_LIVE & _IS_UNCONFIRMED),
         late_disconnects=late_reports.count_by(is_late, _COLUMN.gateway),
-        extra_time=period.rank_players(has_extra, top, turns, returned, _sum(_COLUMN.extra_ms)),
-        protection=period.rank_players((_COLUMN.protected > 0) & applied, top, _COUNT),
-        free_time=period.rank_players(has_free, top, turns, _sum(_COLUMN.free_ms)),
-        free_protection=period.rank_players((_COLUMN.free_protection > 0) & applied, top, _COUNT),
+        extra_time=period.rank_players(has_extra, top, turns, returned, _sum(_STORY.extra_ms)),
+        protection=period.rank_players((_STORY.protected > 0) & applied, top, _COUNT),
+        free_time=period.rank_players(has_free, top, turns, _sum(_STORY.free_ms)),
+        free_protection=period.rank_players((_STORY.free_protection > 0) & applied, top, _COUNT),
         fallbacks=period.count(_IS_LIVE & _IS_FALLBACK),
         shadow=_compare_timeouts(period, top),
     )
@@ -176,7 +172,7 @@ def _compare_timeouts(period: _Period, top: int) -> ShadowReport | None:
     is_back = _IS_TIMEOUT & (_COLUMN.returned > 0)
     pots, largest_pot = period.sum_and_max(is_back, _COLUMN.pot)
     wait_ms, longest_wait_ms = period.sum_and_max(_IS_TIMEOUT, _COLUMN.wait_ms)
-    acted_late = _IS_SHADOW & (_COLUMN.ended_by == "player") & _COLUMN.rule.is_not(None)
+    acted_late = _IS_SHADOW & (_COLUMN.ended_by == "player") & _STORY.rule.is_not(None)
     report = ShadowReport(
         summary=[],
         turns=turns - uncovered,
@@ -203,7 +199,6 @@ def _find_examples(period: _Period, top: int) -> Iterator[dict[str, Any]]:
     times = _COLUMN.started_at, _COLUMN.disconnected_at, cut_off_at, _COLUMN.returned_at
     query = (
         sa.select(*ids, *times, _COLUMN.pot, _COLUMN.returned, _COLUMN.wait_ms)
-        .select_from(_WITH_PLAYERS)
         .where(_IS_TIMEOUT, _COLUMN.comparison == ComparisonResult.CUT_OFF)
         .where(_COLUMN.wait_ms.is_not(None))  # Only a forged record has none.
         .order_by(_COLUMN.returned.desc(), _COLUMN.pot.desc().nulls_last(), _COLUMN.seq)

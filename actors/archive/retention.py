@@ -17,6 +17,8 @@ from typing import Annotated, NamedTuple
 
 import sqlalchemy as sa
 import zstandard
+from msgspec import to_builtins
+from msgspec.structs import asdict
 from pydantic import BaseModel, StringConstraints
 
 from actors.archive import chain
@@ -137,7 +139,7 @@ def erase(archive: Archive, player_id: str, now: int, by: Attribution) -> bool:
         if ref or ids:
             db.execute(players.delete().where(players.c.ref == ref))
             affected = _count(db, records.c.player_ref == ref) if ref else 0
-            data = ErasureData(**_requester(db, by), records=affected, unreadable=ids)
+            data = ErasureData(**asdict(_requester(db, by)), records=affected, unreadable=ids)
             chain.append(db, [_record(Kind.ERASURE, now, data, player_ref=ref)])
         for table in (players, unreadable):
             _clear_copies(db, table)
@@ -169,12 +171,15 @@ def _delete_batch(db: sa.Connection, plan: PrunePlan, now: int, by: Attribution)
     db.execute(unreadable.delete().where(unreadable.c.id.in_(notices)))
     db.execute(stories.delete().where(stories.c.seq <= rows[-1].seq))
     db.execute(records.delete().where(is_deleted))
-    kept = [{**row, "body": body} for row, body in load_records(db, policies)]
+    kept = [{**row, "body": body} for row, body, _ in load_records(db, policies)]
     chain.append(db, kept)
 
     removed = Counter(row.kind for row in rows if row.kind != Kind.POLICY)
     data = PruneData(
-        **_requester(db, by), removed=removed, through=rows[-1].seq, hash=rows[-1].hash.hex()
+        **asdict(_requester(db, by)),
+        removed=dict(removed),
+        through=rows[-1].seq,
+        hash=rows[-1].hash.hex(),
     )
     chain.append(db, [_record(Kind.PRUNE, now, data, pruned_before=before)])
 
@@ -196,7 +201,13 @@ def _requester(db: sa.Connection, by: Attribution) -> Requester:
 
 def _record(kind: Kind, now: int, data: PruneData | ErasureData, **columns: object) -> chain.Record:
     id_ = f"{kind}-{uuid.uuid4().hex}"
-    return {"id": id_, "kind": kind.value, "time": now, "body": {"data": data}, **columns}
+    return {
+        "id": id_,
+        "kind": kind.value,
+        "time": now,
+        "body": {"data": to_builtins(data)},
+        **columns,
+    }
 
 
 def _discard_referenced(db: sa.Connection, refs: set[str], *where: sa.ColumnElement[bool]) -> None:

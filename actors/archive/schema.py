@@ -11,7 +11,7 @@ import sqlalchemy as sa
 
 from statecharts.base.digests import digest128
 
-REVISION = "0002"
+REVISION = "0003"
 
 
 class Kind(StrEnum):
@@ -67,6 +67,22 @@ BOUNDS = {
 Without these limits, a single row could overflow the report's dates and sums.
 """
 
+JUDGEMENTS = (
+    "rule",
+    "action",
+    "disconnects",
+    "returned",
+    "extra_ms",
+    "protected",
+    "free_ms",
+    "free_protection",
+)
+"""The columns of `records` that `stories` replaces for a timeline.
+
+A timeline that release 2.0 or earlier archived has values in them. Its hash covers those values,
+but nothing reads them.
+"""
+
 metadata = sa.MetaData()
 _ROW_ID = sa.BigInteger().with_variant(sa.Integer, "sqlite")
 
@@ -94,12 +110,12 @@ records = sa.Table(
     sa.Column("shadow", sa.Integer),  # 1 if the engine's own timer was in charge
     sa.Column("uncovered", EscapedText),  # why the turn was left to the engine
     sa.Column("disconnects", sa.Integer),
-    sa.Column("returned", sa.Integer),  # 1 if the player came back in time
+    sa.Column("returned", sa.Integer),
     sa.Column("late_ms", sa.BigInteger),
     sa.Column("extra_ms", sa.BigInteger),
-    sa.Column("protected", sa.Integer),  # 1 if the player's own disconnect earned protection
-    sa.Column("free_ms", sa.BigInteger),  # the uncharged time that an impaired turn gave
-    sa.Column("free_protection", sa.Integer),  # 1 if an impaired turn gave protection
+    sa.Column("protected", sa.Integer),
+    sa.Column("free_ms", sa.BigInteger),
+    sa.Column("free_protection", sa.Integer),
     sa.Column("missed", EscapedText),  # what a late disconnect cost the player
     sa.Column("gateway", EscapedText),
     sa.Column("comparison", EscapedText),  # a `shadow.ComparisonResult`
@@ -124,21 +140,34 @@ records = sa.Table(
 Rows never change. Only a prune deletes rows, and only from the start of the chain.
 """
 
-_IS_REPLAY = sa.column("replay_of").is_not(None)
+
+def _index_present(column: str) -> sa.Index:
+    is_present = sa.column(column).is_not(None)
+    name = f"stories_by_{column}"
+    return sa.Index(name, column, sqlite_where=is_present, postgresql_where=is_present)
+
+
 stories = sa.Table(
     "stories",
     metadata,
     sa.Column("seq", _ROW_ID, primary_key=True, autoincrement=False),
     sa.Column("outcome", sa.Text),  # a `How`
+    sa.Column("rule", EscapedText),  # of the decision, unless the turn had ended before it
+    sa.Column("action", EscapedText),
     sa.Column("stands", sa.Integer),  # 1 if the engine applied the decision
-    sa.Column("disconnected", sa.Integer),  # 1 if the player is known to have been disconnected
-    sa.Column("loss", EscapedText),  # the operator's fault, if the player then lost the turn
-    sa.Column("replay_of", sa.Text),  # the `turn_key` of the turn that this one replaced
+    sa.Column("disconnects", sa.BigInteger),
+    sa.Column("returned", sa.Integer),  # 1 if the player came back in time
+    sa.Column("extra_ms", sa.BigInteger),
+    sa.Column("protected", sa.Integer),  # 1 if the player's own disconnect earned protection
+    sa.Column("free_ms", sa.BigInteger),  # the uncharged time that an impaired turn gave
+    sa.Column("free_protection", sa.Integer),  # 1 if an impaired turn gave protection
+    sa.Column("loss_time", sa.BigInteger),  # the record's time, if its turn may be a loss
+    sa.Column("replay_of", sa.Text),  # the `turn_key` of a turn that was played again
     sa.Column("replay_of_start", sa.BigInteger),
     sa.Column("reconnected_at", sa.BigInteger),  # in a late reconnect
-    sa.Index(
-        "stories_by_replay_of", "replay_of", sqlite_where=_IS_REPLAY, postgresql_where=_IS_REPLAY
-    ),
+    _index_present("loss_time"),
+    _index_present("replay_of"),
+    *(sa.CheckConstraint(sa.column(name).between(*_AMOUNTS)) for name in ("extra_ms", "free_ms")),
 )
 """What the record with the same `seq` shows by itself. See the module `stories`."""
 

@@ -1,7 +1,8 @@
-"""Store the facts from each record's story that the report and the list of losses need in SQL.
+"""Store the judgements about each turn, which the report, exports and the list of losses read.
 
 The table `stories` is outside the hash chain, so a release can fill it for old records, or define a
-fact anew. `verification` derives its rows again from the records.
+judgement anew. Its revision must then empty the table.
+`verification` derives its rows again from the records.
 
 The rows always cover one unbroken range of the chain. `fill` extends that range to each new record.
 Reading all the old records can take days, during which the audit stream could expire. So a
@@ -10,39 +11,70 @@ waiting for messages. That work is the *backfill*.
 """
 
 import zlib
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import pydantic_core
 import sqlalchemy as sa
+from msgspec.structs import asdict
 
+from actors.archive.bodies import read_body
 from actors.archive.chain import BATCH_SIZE, decompress
-from actors.archive.schema import Kind, records, stories, turn_key
-from actors.explain.record import Json
-from actors.explain.story import Story, read_story
-from statecharts.base.time import from_rfc3339
+from actors.archive.schema import BOUNDS, Kind, records, stories, turn_key
+from actors.contract import audit
+from actors.explain.record import parse_time
+from actors.explain.story import Story
 
 KINDS = (Kind.TURN, Kind.LATE_DISCONNECT, Kind.LATE_RECONNECT)
 """The kinds of record that have a row."""
-_EMPTY_ROW = dict.fromkeys(stories.c.keys())
+_EMPTY_ROW: dict[str, Any] = dict.fromkeys(stories.c.keys())
 # The expression makes the database walk the chain, instead of sorting all records of a kind.
 _HAS_STORY = (records.c.kind + "").in_(KINDS)
-_BODIES = sa.select(records.c.seq, records.c.kind, records.c.body).where(_HAS_STORY)
+_BODIES = sa.select(records.c.seq, records.c.id, records.c.kind, records.c.body).where(_HAS_STORY)
 
 
-def derive_row(seq: int, kind: str, data: Json, story: Story | None) -> dict[str, Any]:
-    """Return the row for a record, given its data and, if it is a timeline, its story."""
-    row: dict[str, Any] = {**_EMPTY_ROW, "seq": seq}
-    if story:
-        row["outcome"] = story.ending.how.value
-        row["stands"] = int(story.stands)
-        row["disconnected"] = int(story.had_disconnect)
-        row["loss"] = story.loss
-        if link := story.replay_of:
-            row["replay_of"] = turn_key({**data, "turn_id": link.turn_id})
-            row["replay_of_start"] = from_rfc3339(link.started_at)
-    elif kind == Kind.LATE_RECONNECT:
-        row["reconnected_at"] = from_rfc3339(data["reconnected_at"])
+def derive_row(record: Any) -> dict[str, Any]:  # noqa: ANN401 - a result of `read_body`
+    """Return the row for a record of one of the `KINDS`, with None as its `seq`."""
+    data = record.data
+    match data:
+        case audit.LateDisconnectData():
+            return _EMPTY_ROW | {"loss_time": parse_time(record.time)}
+        case audit.LateReconnectData():
+            times = {"loss_time": record.time, "reconnected_at": data.reconnected_at}
+            return _EMPTY_ROW | {name: parse_time(time) for name, time in times.items()}
+
+    story = Story(data)
+    row = _EMPTY_ROW | _judge(story)
+    if story.loss:
+        row["loss_time"] = parse_time(data.last_time)
+    if link := data.replay_of:
+        row["replay_of"] = turn_key({**asdict(data), "turn_id": link.turn_id})
+        row["replay_of_start"] = parse_time(link.started_at)
     return row
+
+
+def _judge(story: Story) -> dict[str, Any]:
+    decision = None if story.ending.is_before_decision else story.timeline.decision
+    is_protection = story.used_protection
+    lowest, highest = BOUNDS["extra_ms"]
+    return {
+        "outcome": story.ending.how.value,
+        "rule": decision.rule if decision else None,
+        "action": decision.action if decision else None,
+        "stands": int(story.stands),
+        "disconnects": story.disconnects,
+        "returned": int(story.has_returned),
+        "extra_ms": min(max(lowest, story.extra_ms), highest),
+        "protected": int(is_protection and not story.is_free),
+        "free_ms": min(max(lowest, story.free_ms), highest),
+        "free_protection": int(is_protection and story.is_free),
+    }
+
+
+def find_rows(db: sa.Connection, numbers: Sequence[int]) -> dict[int, dict[str, Any]]:
+    """Return the stored rows of at most `BATCH_SIZE` records, by their `seq`."""
+    rows = db.execute(stories.select().where(stories.c.seq.in_(numbers)))
+    return {row[0]: dict(zip(_EMPTY_ROW, row, strict=True)) for row in rows.all()}
 
 
 def first_filled(db: sa.Connection) -> int:
@@ -55,16 +87,17 @@ def last_filled(db: sa.Connection) -> int:
     return db.scalar(sa.select(sa.func.max(stories.c.seq))) or 0
 
 
-def fill(db: sa.Connection) -> None:
+def fill(db: sa.Connection, known: Mapping[str, Any] = frozendict()) -> None:
     """Add the rows of all records after the last one that has a row.
 
     Args:
         db: A transaction from `Archive.write`.
+        known: The result of `read_body` for any of those records that are parsed already, by id.
     """
     query = _BODIES.order_by(records.c.seq).limit(BATCH_SIZE)
     last = last_filled(db)
     while batch := db.execute(query.where(records.c.seq > last)).all():
-        db.execute(stories.insert(), [_read_row(*record) for record in batch])
+        db.execute(stories.insert(), [_read_row(row, known.get(row.id)) for row in batch])
         last = batch[-1].seq
 
 
@@ -79,7 +112,7 @@ def read_older(db: sa.Connection) -> list[dict[str, Any]]:
     """Return the backfill's next rows, or none if it is complete. This needs no write lock."""
     query = _BODIES.where(records.c.seq < first_filled(db))
     batch = db.execute(query.order_by(records.c.seq.desc()).limit(BATCH_SIZE)).all()
-    return [_read_row(*record) for record in batch]
+    return [_read_row(row, None) for row in batch]
 
 
 def add_older(db: sa.Connection, rows: list[dict[str, Any]]) -> None:
@@ -95,10 +128,10 @@ def add_older(db: sa.Connection, rows: list[dict[str, Any]]) -> None:
         db.execute(stories.insert(), missing)
 
 
-def _read_row(seq: int, kind: str, body: bytes) -> dict[str, Any]:
+def _read_row(row: sa.Row[*tuple[Any, ...]], record: object) -> dict[str, Any]:
     try:
-        data = pydantic_core.from_json(decompress(body))["data"]
-        return derive_row(seq, kind, data, read_story(data) if kind == Kind.TURN else None)
+        record = record or read_body(row.kind, pydantic_core.from_json(decompress(row.body)))
+        return derive_row(record) | {"seq": row.seq}
     except zlib.error, ArithmeticError, LookupError, TypeError, ValueError:
         # A damaged record must not stop the archiver or a migration. `verify` reports it.
-        return {**_EMPTY_ROW, "seq": seq}
+        return _EMPTY_ROW | {"seq": row.seq}

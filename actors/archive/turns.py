@@ -10,37 +10,27 @@ A turn may not have stood, because it was played again. The record of that *repl
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Sequence
-from typing import Any
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from typing import Any, NamedTuple
 
 import sqlalchemy as sa
+from msgspec import convert, to_builtins
+from msgspec.structs import asdict, replace
 
 from actors.archive.chain import look_up
-from actors.archive.records import MALFORMED, Row, invalid_record, load_records, skip
+from actors.archive.records import load_records
 from actors.archive.schema import Kind, records, stories, turn_key
 from actors.archive.stories import find_backlog
-from actors.contract.audit import (
-    ComparisonData,
-    ComparisonSummary,
-    Entry,
-    LateRecord,
-    Replay,
-    TimelineRecord,
-    TurnData,
-)
-from actors.explain import formatting
+from actors.contract import audit
+from actors.contract.audit import BY_ENGINE, Entry, Event, Transition, Unknown
 from actors.explain.ending import How
-from actors.explain.record import LateDisconnect, LateReconnect, read
-from actors.explain.story import PublishedDecision, read_story
-from actors.timeline import late_reports
-from actors.timeline.timeline import entry_count
-from statecharts.base.states import State
-from statecharts.base.time import from_rfc3339, to_rfc3339
+from actors.explain.record import Timeline, TimelineRecord, parse_time
+from actors.explain.story import Story
+from statecharts.base.states import State, Trigger
+from statecharts.model.presence import Presence
 
-_Stored = tuple[Row, Any]
-"""A row and its body, whose type depends on the row's kind."""
-_LATE_KINDS = {Kind.LATE_DISCONNECT, Kind.LATE_RECONNECT}
-_KINDS = {Kind.TURN, Kind.COMPARISON, *_LATE_KINDS}
+LateRecord = audit.LateDisconnectRecord | audit.LateReconnectRecord
+_KINDS = {Kind.TURN, Kind.COMPARISON, Kind.LATE_DISCONNECT, Kind.LATE_RECONNECT}
 _OTHER_COLUMNS = [column for column in records.c if column is not records.c.turn_key]
 _REPLAYING_KEY = (
     sa.select(records.c.turn_key).where(records.c.seq == stories.c.seq).scalar_subquery()
@@ -52,32 +42,49 @@ An engine that reuses its hand ids could otherwise make each lookup read years o
 """
 
 
-def load_turns(
-    db: sa.Connection, keys: Collection[str]
-) -> defaultdict[str, dict[int, TimelineRecord]]:
+class Turn(NamedTuple):
+    """A turn's combined record, and the story of that record."""
+
+    record: TimelineRecord
+    story: Story
+
+    @classmethod
+    def of(cls, record: TimelineRecord) -> Turn:
+        """Pair a record with its story."""
+        return cls(record, Story(record.data))
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the record as JSON types."""
+        event: dict[str, Any] = to_builtins(self.record)
+        return event
+
+
+def load_turns(db: sa.Connection, keys: Collection[str]) -> defaultdict[str, list[TimelineRecord]]:
     """Return the combined timelines of the turns with these values of `turn_key`.
 
     Returns:
-        The timelines by key and then by the turn's start, because an engine may reuse ids. In that
-        case, `same_ids` in their data lists the other starts. A late report becomes an entry,
-        and the latest comparison record of a shadow turn becomes the field `comparison`. A turn
-        that did not stand gets the field `replay`. A record that is invalid, or would make its
-        turn impossible to explain, is skipped.
+        The timelines by key. A key has several if an engine has reused ids, and `same_ids` in their
+        data then lists the other starts. A late report becomes an entry, and the latest comparison
+        record of a shadow turn becomes the field `comparison`. A turn that did not stand gets the
+        field `replay`. An invalid record is skipped.
     """
     turns = _load_combined(db, keys)
-    loaded = [turn["data"] for by_start in turns.values() for turn in by_start.values()]
+    loaded = [record.data for found in turns.values() for record in found]
     if not loaded:
         return turns
     replaying = _load_replays(db, keys, _find_unlinked(db, loaded))
-    if replaying:
-        for by_start in turns.values():
-            for turn in by_start.values():
-                if replay := _find_replay(turn["data"], replaying):
-                    turn["data"]["replay"] = _summarize_replay(replay)
+    for found in turns.values():
+        for index, record in enumerate(found):
+            if replay := _find_replay(record.data, replaying):
+                found[index] = _update(record, replay=_summarize_replay(replay))
     return turns
 
 
-def _find_unlinked(db: sa.Connection, turns: Iterable[TurnData]) -> set[str]:
+def _update(record: TimelineRecord, **changes: object) -> TimelineRecord:
+    return replace(record, data=replace(record.data, **changes))
+
+
+def _find_unlinked(db: sa.Connection, turns: Iterable[Timeline]) -> set[str]:
     """Return the keys of possible replays of these turns that the backfill has not reached."""
     backlog = find_backlog(db)
     if backlog is None:
@@ -85,22 +92,22 @@ def _find_unlinked(db: sa.Connection, turns: Iterable[TurnData]) -> set[str]:
     column = records.c
     keys: set[str] = set()
     for turn in turns:
-        started_at = from_rfc3339(turn["started_at"])
+        started_at = parse_time(turn.started_at)
         later = sa.select(column.turn_key).where(
-            column.hand_id == turn["hand_id"],
+            column.hand_id == turn.hand_id,
             column.kind == Kind.TURN,
             column.time > started_at,
             column.started_at > started_at,
-            column.seat == turn["seat"],
+            column.seat == turn.seat,
             # The two expressions keep the database from choosing another index than the hand's.
-            sa.func.coalesce(column.table_id, "") == turn["table_id"],
+            sa.func.coalesce(column.table_id, "") == turn.table_id,
             column.seq + 0 <= backlog.seq,
         )
         keys.update(db.scalars(later.order_by(column.time).limit(_MAX_LATER_RECORDS)))
     return keys
 
 
-def _load_replays(db: sa.Connection, keys: Collection[str], unlinked: set[str]) -> list[TurnData]:
+def _load_replays(db: sa.Connection, keys: Collection[str], unlinked: set[str]) -> list[Timeline]:
     """Return `unlinked`, and the turns that name these turns or their replays, oldest first."""
     found = set(unlinked)
     keys = {*keys, *unlinked}
@@ -108,13 +115,11 @@ def _load_replays(db: sa.Connection, keys: Collection[str], unlinked: set[str]) 
         links = look_up(db, keys, stories.c.replay_of, _REPLAYING_KEY)
         keys = {key for _, key in links if key} - found
         found.update(keys)
-    replays = (
-        turn["data"] for each in _load_combined(db, found).values() for turn in each.values()
-    )
-    return sorted(replays, key=lambda turn: turn["started_at"])
+    replays = (record.data for each in _load_combined(db, found).values() for record in each)
+    return sorted(replays, key=lambda turn: turn.started_at)
 
 
-def _find_replay(data: TurnData, later: list[TurnData]) -> TurnData | None:
+def _find_replay(data: Timeline, later: list[Timeline]) -> Timeline | None:
     """Return the last turn that was played in place of a turn, or in place of its replay."""
     chain = [data]
     for turn in later:
@@ -123,115 +128,68 @@ def _find_replay(data: TurnData, later: list[TurnData]) -> TurnData | None:
     return chain[-1] if len(chain) > 1 else None
 
 
-def _replays(turn: TurnData, earlier: TurnData) -> bool:
-    link = turn.get("replay_of")
-    if not link or link["started_at"] != earlier["started_at"]:
+def _replays(turn: Timeline, earlier: Timeline) -> bool:
+    link = turn.replay_of
+    if not link or link.started_at != earlier.started_at or turn.player_id != earlier.player_id:
         return False
-    is_same_player = turn["player_id"] == earlier["player_id"]
-    return is_same_player and turn_key({**turn, "turn_id": link["turn_id"]}) == turn_key(earlier)
+    return turn_key({**asdict(turn), "turn_id": link.turn_id}) == turn_key(asdict(earlier))
 
 
-def _summarize_replay(data: TurnData) -> Replay:
-    story = read_story(data)
-    ending = story.ending
+def _summarize_replay(timeline: Timeline) -> audit.Replay:
+    ending = Story(timeline).ending
     action = ending.action
     if ending.decision and ending.how is How.APPLIED:
         action = ending.decision.action
-    return {
-        "turn_id": story.turn_id,
-        "started_at": story.start,
-        "by": ending.by if ending.is_action else None,
-        "action": action,
-        "ended_at": ending.at or None,
-    }
+    return audit.Replay(
+        turn_id=timeline.turn_id,
+        started_at=timeline.start,
+        by=ending.by if ending.is_action else None,
+        action=action,
+        ended_at=ending.at or None,
+    )
 
 
 def _load_combined(
     db: sa.Connection, keys: Collection[str]
-) -> defaultdict[str, dict[int, TimelineRecord]]:
+) -> defaultdict[str, list[TimelineRecord]]:
     found = (row._asdict() for row in look_up(db, keys, records.c.turn_key, *_OTHER_COLUMNS))
     # Filter by kind here, because a condition in SQL would make SQLite choose the wrong index.
-    rows = [row for row in found if row["kind"] in _KINDS]
-    rows.sort(key=lambda row: (row["kind"] != Kind.TURN, row["seq"]))
-    by_key = defaultdict[str, list[_Stored]](list)
-    for row, body in load_records(db, rows):
-        by_key[row["turn_key"]].append((row, body))
+    rows = sorted((row for row in found if row["kind"] in _KINDS), key=lambda row: row["seq"])
+    # An engine may reuse ids, so group the records by the turn's start too.
+    groups = defaultdict[str, defaultdict[str, list[Any]]](lambda: defaultdict(list))
+    for row, _, record in load_records(db, rows):
+        groups[row["turn_key"]][record.data.started_at].append(record)
 
-    turns = defaultdict[str, dict[int, TimelineRecord]](dict)
-    for key, stored in by_key.items():
-        try:
-            turns[key] = _assemble(stored)
-        except MALFORMED:
-            turns[key] = _assemble_readable(db, stored)
+    turns = defaultdict[str, list[TimelineRecord]](list)
+    for key, by_start in groups.items():
+        assembled = [turn for group in by_start.values() if (turn := _assemble(group))]
+        starts = {turn.data.started_at for turn in assembled}
+        for turn in assembled:
+            others = sorted(starts - {turn.data.started_at})
+            turns[key].append(_update(turn, same_ids=others) if others else turn)
     return turns
 
 
-def _assemble_readable(db: sa.Connection, stored: Sequence[_Stored]) -> dict[int, TimelineRecord]:
-    """Add one record at a time, and skip each that cannot be read with the earlier ones."""
-    turns: dict[int, TimelineRecord] = {}
-    accepted: list[_Stored] = []
-    for row, body in stored:
-        try:
-            turns = _assemble([*accepted, (row, body)])
-        except MALFORMED as error:
-            skip(db, row, invalid_record(row, error))
-        else:
-            accepted.append((row, body))
-    return turns
+def _assemble(group: Sequence[object]) -> TimelineRecord | None:
+    """Combine the records of one turn, unless they include no timeline."""
+    timelines = [item for item in group if isinstance(item, TimelineRecord)]
+    if not timelines:
+        return None
+    turn = merge(combine(timelines), [item for item in group if isinstance(item, LateRecord)])
+    comparisons = [item.data for item in group if isinstance(item, audit.ComparisonRecord)]
+    if comparisons and turn.data.is_shadow:
+        latest = max(comparisons, key=lambda comparison: comparison.revision)
+        summary = audit.ComparisonSummary(
+            result=latest.result,
+            deadline=latest.deadline,
+            disconnected_at=latest.disconnected_at,
+            returned_at=latest.returned_at,
+        )
+        turn = _update(turn, comparison=summary)
+    return turn
 
 
-def check_explainable(kind: str, body: Any) -> None:  # noqa: ANN401 - its type depends on `kind`
-    """Raise one of `MALFORMED` if a record lacks something that readers show.
-
-    A timeline needs no such check, because `records.read_content` has read its story.
-    """
-    if kind == Kind.LATE_DISCONNECT:
-        read(late_reports.disconnect_entry(body), LateDisconnect)
-    elif kind == Kind.LATE_RECONNECT:
-        read(late_reports.reconnect_entry(body), LateReconnect)
-    elif kind == Kind.DECISION:
-        formatting.format_decision(PublishedDecision(body, None))
-    elif kind == Kind.MOVED_DEADLINE:
-        formatting.format_moved_deadline(body)
-
-
-def _assemble(stored: Sequence[_Stored]) -> dict[int, TimelineRecord]:
-    """Combine the records that share a `turn_key` into timelines, keyed by each turn's start.
-
-    A record that cannot be explained raises one of `MALFORMED`.
-    """
-    timelines = defaultdict[int, list[TimelineRecord]](list)
-    comparisons = defaultdict[int, list[ComparisonData]](list)
-    late: list[LateRecord] = []
-    for row, body in stored:
-        if row["kind"] == Kind.TURN:
-            timelines[row["started_at"]].append(body)
-        elif row["kind"] == Kind.COMPARISON:
-            comparisons[row["started_at"]].append(body["data"])
-        elif row["kind"] in _LATE_KINDS:
-            late.append(body)
-
-    turns = {}
-    for start, bodies in timelines.items():
-        turn = late_reports.merge(combine(bodies), late)
-        data = turn["data"]
-        if other_starts := sorted(timelines.keys() - {start}):
-            data["same_ids"] = [to_rfc3339(time) for time in other_starts]
-        if comparisons[start] and read_story(data).ending.is_shadow:
-            data["comparison"] = _summarize_latest(comparisons[start])
-        read_story(data)
-        turns[start] = turn
-    return turns
-
-
-def _summarize_latest(comparisons: list[ComparisonData]) -> ComparisonSummary:
-    latest = max(comparisons, key=lambda comparison: comparison["revision"])
-    return {
-        "result": latest["result"],
-        "deadline": latest.get("deadline"),
-        "disconnected_at": latest.get("disconnected_at"),
-        "returned_at": latest.get("returned_at"),
-    }
+# -- A turn's second timeline
 
 
 def combine(timelines: Sequence[TimelineRecord]) -> TimelineRecord:
@@ -240,75 +198,48 @@ def combine(timelines: Sequence[TimelineRecord]) -> TimelineRecord:
     Args:
         timelines: The turn's records, in the order in which they were archived.
     """
-    first = next((item for item in timelines if not _is_sequel(item)), timelines[0])
-    data = first["data"]
-    verdict = _find_verdict(data["entries"])
-    if verdict is None or _is_closed(data):
-        return first
-    closed = next((item for item in timelines if _is_closed(item["data"])), None)
-    if closed is None:
+    first = next((item for item in timelines if not _is_sequel(item.data)), timelines[0])
+    data = first.data
+    verdict = data.decision or data.notice
+    closed = next((item for item in timelines if item.data.closing), None)
+    if verdict is None or data.closing or closed is None:
         return first
 
-    known = {_identify(entry) for entry in data["entries"]}
-    following = _after_verdict(closed["data"]["entries"], _entry_time(verdict))
-    added = [entry for entry in following if _identify(entry) not in known]
-    entries = data["entries"] + added
-    if not _is_closed({**data, "entries": entries}):
-        return first  # The other record ends the turn before this one's decision.
+    later = closed.data
+    known = {_identify(entry) for entry in data.entries}
+    added = [entry for entry in _after_verdict(later, verdict.at) if _identify(entry) not in known]
+    entries = data.entries + added
     # The first record may have kept some of the entries that the later one omits.
-    missing = min(closed["data"]["omitted_entries"], entry_count(closed) - len(entries))
-    omitted = max(data["omitted_entries"], missing)
-    data = {**data, "entries": entries, "omitted_entries": omitted}
-    if verdict["kind"] == "uncovered":  # Without a decision, the facts are those at the closing.
-        data["facts"] = closed["data"]["facts"]
-    return {**closed, "data": data}
+    missing = len(later.entries) + later.omitted_entries - len(entries)
+    omitted = max(data.omitted_entries, min(later.omitted_entries, missing))
+    # Without a decision, the facts are those at the closing.
+    facts = data.recorded_facts if data.decision else later.recorded_facts
+    combined = replace(data, entries=entries, omitted_entries=omitted, recorded_facts=facts)
+    if combined.closed_by is None or (combined.decision and facts is None):
+        return first  # The other record contradicts this one's verdict.
+    return replace(closed, data=combined)
 
 
-def _is_closed(data: TurnData) -> bool:
-    return read_story(data).ending.by is not None
-
-
-def _is_sequel(timeline: TimelineRecord) -> bool:
+def _is_sequel(timeline: Timeline) -> bool:
     """Return whether a timeline starts after the decision, because it could not be restored."""
-    story = read_story(timeline["data"])
-    sources = {transition.source for transition in story.transitions}
-    return sources == {State.AUTO_ACTION} and story.decision is None
+    sources = {transition.source for transition in timeline.transitions}
+    return sources == {State.AUTO_ACTION} and timeline.decision is None
 
 
-def _find_verdict(entries: list[Entry]) -> Entry | None:
-    """Return the entry with which the service decided a turn or left it to the engine."""
-    for kind in ("decision", "uncovered"):
-        for entry in entries:
-            if entry["kind"] == kind:
-                return entry
-    return None
-
-
-def _entry_time(entry: Entry) -> str:
-    if entry["kind"] == "event":
-        return entry["arrival"]
-    if entry["kind"] == "decision":
-        return entry["deadline"]
-    return entry["at"]
-
-
-def _after_verdict(entries: list[Entry], time: str) -> list[Entry]:
+def _after_verdict(timeline: Timeline, time: str) -> list[Entry]:
     """Return the entries that follow a timeline's verdict.
 
     A timeline that could not be restored from the journal has lost its verdict. In that case,
     return the entries from `time` on, which is the time of the verdict in the turn's first record.
     """
-    verdict = _find_verdict(entries)
-    if verdict is None:
-        return [
-            entry for entry in entries if from_rfc3339(_entry_time(entry)) >= from_rfc3339(time)
-        ]
-    index = entries.index(verdict)
-    if verdict["kind"] == "decision":
-        return entries[index + 1 :]
-    # Include the `uncovered` entry itself. If the service lost the turn after deciding it, the
-    # first record has the decision, but not this entry.
-    return entries[index:]
+    entries = timeline.entries
+    if timeline.decision:
+        return timeline.after_decision
+    if timeline.notice:
+        # Include the `uncovered` entry itself. If the service lost the turn after deciding it, the
+        # first record has the decision, but not this entry.
+        return entries[entries.index(timeline.notice) :]
+    return [entry for entry in entries if isinstance(entry, Unknown) or entry.at >= time]
 
 
 def _identify(entry: Entry) -> tuple[object, ...]:
@@ -317,9 +248,84 @@ def _identify(entry: Entry) -> tuple[object, ...]:
     Whole entries cannot be compared, because an upgrade or an erasure may change their other
     fields.
     """
-    identity = (entry["kind"], _entry_time(entry))
-    if entry["kind"] == "event":
-        return (*identity, entry.get("id"))
-    if entry["kind"] == "transition":
-        return (*identity, entry["to"])
-    return identity
+    match entry:
+        case Unknown():
+            return Unknown, entry.name
+        case Event():
+            return Event, entry.at, entry.id
+        case Transition():
+            return Transition, entry.at, entry.to
+    return type(entry), entry.at
+
+
+# -- Late reports
+
+
+def merge(turn: TimelineRecord, reports: Iterable[LateRecord]) -> TimelineRecord:
+    """Return a turn's record with its late disconnect and its late reconnect as further entries.
+
+    Anyone with the archiver's database role could forge a report, so a report's effect is limited:
+
+    - It adds only its own entry, and changes nothing else in the record.
+    - It is added only to a turn that timed out.
+    - A disconnect is added only if the player appeared connected at the timeout.
+    """
+    own = [report for report in reports if _identify_turn(report.data) == _identify_turn(turn.data)]
+    if not own:
+        return turn
+    late = sorted(_select_late_entries(turn.data, own), key=lambda entry: entry.at)
+    return _update(turn, entries=[*turn.data.entries, *late])
+
+
+def _identify_turn(turn: audit.TurnIdentity) -> tuple[object, ...]:
+    # The player is left out, because their id may have been erased from only one of two records.
+    return turn.table_id, turn.seat, turn.hand_id, turn.turn_id, turn.started_at
+
+
+def _select_late_entries(
+    timeline: Timeline, reports: list[LateRecord]
+) -> Iterator[audit.LateDisconnect | audit.LateReconnect]:
+    """Yield the entries for at most one late disconnect and one late reconnect.
+
+    The disconnect is the first that was reported. The reconnect is the first that happened no later
+    than the turn's deadline or, if there is no such reconnect, the first that was reported.
+
+    A reconnect that arrived before the turn closed is usually in the timeline already, as an event.
+    If it is there, it gets no second entry. The exception is a player who appeared connected both
+    at the timeout and in the turn's facts, because the event alone would then not show that the
+    player had been away.
+    """
+    facts = timeline.recorded_facts
+    ends_connected = facts is not None and facts.presence == Presence.CONNECTED
+    applied = (event for event in timeline.events if event.verdict == "applied")
+    if timeline.decision:
+        timed_out_at = timeline.decision.deadline
+        is_connected = timeline.connected_timeout is not None
+    elif timeout := next((event for event in applied if event.payload.by in BY_ENGINE), None):
+        timed_out_at = timeout.effective_time
+        is_connected = ends_connected
+    else:
+        return
+
+    disconnects = [item for item in reports if isinstance(item, audit.LateDisconnectRecord)]
+    if disconnects and is_connected:
+        yield _to_entry(disconnects[0], audit.LateDisconnect)
+
+    reconnects = [item for item in reports if isinstance(item, audit.LateReconnectRecord)]
+    if reconnects:
+        in_time = (item for item in reconnects if item.data.reconnected_at <= timed_out_at)
+        reconnect = _to_entry(next(in_time, reconnects[0]), audit.LateReconnect)
+        if (is_connected and ends_connected) or not _shows_reconnect(timeline, reconnect):
+            yield reconnect
+
+
+def _to_entry[T](report: LateRecord, kind: type[T]) -> T:
+    return convert({**asdict(report.data), "at": report.time}, kind)
+
+
+def _shows_reconnect(timeline: Timeline, reconnect: audit.LateReconnect) -> bool:
+    # Compare the date too, because all the events in a batch have the same arrival time.
+    expected = Trigger.PLAYER_CONNECTED, reconnect.at, reconnect.reconnected_at
+    return any(
+        (event.type, event.at, event.effective_time) == expected for event in timeline.events
+    )

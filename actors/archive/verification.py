@@ -14,18 +14,16 @@ import sqlalchemy as sa
 
 from actors.archive import chain, stories
 from actors.archive.records import (
-    MALFORMED,
     Row,
     VerificationError,
     check_hash,
     check_record,
-    invalid_record,
     notice_id,
     read_content,
+    read_players,
+    read_text,
 )
 from actors.archive.schema import Kind, players, records, state, unreadable
-from actors.archive.schema import stories as story_table
-from actors.archive.turns import check_explainable
 from actors.broker.clock import SystemClock
 from actors.contract.audit import ErasureData, PruneData
 from statecharts.base.time import SECOND, to_rfc3339
@@ -126,9 +124,7 @@ def check_records(
     find_limit = lru_cache(_CACHED_PLAYERS)(partial(_find_player_limit, db))
     with chain.scan_batches(db, records.c.seq > start.seq, records.c.seq <= last) as batches:
         for batch in batches:
-            in_batch = story_table.c.seq.between(batch[0]["seq"], batch[-1]["seq"])
-            found = db.execute(story_table.select().where(in_batch))
-            story_rows = {row.seq: row._asdict() for row in found}
+            story_rows = stories.find_rows(db, [row["seq"] for row in batch])
             for row in batch:
                 head = _follow(head, row)
                 story_row = story_rows.get(head.seq)
@@ -152,19 +148,15 @@ def _check_body(row: Row, story_row: Row | None, *, has_story: bool) -> set[str]
     Returns:
         The record's player references.
     """
-    text, body, story = read_content(row)
+    text = read_text(row)
+    record = read_content(row, text, row["player_ref"]).value
     expected = None
-    try:
-        check_explainable(row["kind"], body)
-        if has_story:
-            expected = stories.derive_row(row["seq"], row["kind"], body["data"], story)
-        refs = {row["player_ref"], *chain.find_players(text)} - {None}
-    except MALFORMED as error:
-        raise invalid_record(row, error) from error
+    if has_story:
+        expected = stories.derive_row(record) | {"seq": row["seq"]}
     if story_row != expected:
         problem = "does not match its row in the table `stories`"
         raise VerificationError("story_altered", row["seq"], problem)
-    return refs
+    return {row["player_ref"], *read_players(row, text)} - {None}
 
 
 def summarize(db: sa.Connection) -> str:
@@ -201,9 +193,9 @@ def find_pruned(db: sa.Connection) -> Head:
     )
     if latest is None:
         return Head(0, chain.GENESIS)
-    data: PruneData = check_record(_read(db, latest))["data"]
+    data: PruneData = check_record(_read(db, latest)).data
     try:
-        return Head(data["through"], bytes.fromhex(data["hash"]))
+        return Head(data.through, bytes.fromhex(data.hash))
     except ValueError:
         raise VerificationError("record_invalid", latest, "is not a valid prune") from None
 
@@ -296,8 +288,8 @@ def _check_contents(db: sa.Connection) -> None:
     erased: set[str] = set()
     with chain.scan(db, records.c.kind == Kind.ERASURE) as rows:
         for row in rows:
-            erasure: ErasureData = check_record(row)["data"]
-            erased.update(str(id_) for id_ in erasure["unreadable"])
+            erasure: ErasureData = check_record(row).data
+            erased.update(erasure.unreadable)
 
     is_notice = records.c.kind == Kind.UNREADABLE
     with chain.scan(db, is_notice) as rows:

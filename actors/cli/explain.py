@@ -13,14 +13,14 @@ from rich.text import Text
 from actors.archive import queries
 from actors.archive.queries import TurnFilter
 from actors.archive.records import MALFORMED
+from actors.archive.turns import Turn
 from actors.cli.common import EXIT_FAILURE, exit_with_error, flag, print_line
 from actors.cli.connection import AmqpOption
 from actors.cli.reading import ArchiveOption, read_archive, with_turn_filter
-from actors.contract.audit import TimelineRecord
 from actors.explain import formatting
 from actors.explain.answer import explain_outcome
 from actors.explain.reply import write_reply
-from actors.explain.story import read_story
+from actors.explain.story import Story
 from statecharts.base.formatting import escape_unprintable, pluralize
 
 TURN_LIMIT = 100
@@ -101,9 +101,7 @@ def explain(
             )
 
 
-def _find_turns(
-    db: sa.Connection, turns: TurnFilter, limit: int, subject: str
-) -> list[TimelineRecord]:
+def _find_turns(db: sa.Connection, turns: TurnFilter, limit: int, subject: str) -> list[Turn]:
     missing = (
         f"no record found for {escape_unprintable(subject)}. Use the ids exactly as the engine sent"
         " them. A turn has no timeline until it is decided or closed"
@@ -147,20 +145,24 @@ def _list_moved(db: sa.Connection, turns: TurnFilter, limit: int, *, as_json: bo
 def _list_losses(db: sa.Connection, turns: TurnFilter, limit: int, *, as_json: bool) -> None:
     found = queries.find_losses(db, turns, limit + 1).turns
     found = _latest(db, found, limit, "no turn was lost while the operator was at fault")
-    stories = [read_story(record["data"]) for record in found]
-    for record, story in zip(found, stories, strict=True):
+    stories = [turn.story for turn in found]
+    for turn in found:
         if as_json:
-            typer.echo(json.dumps({"fault": story.loss, **_describe(record)}))
+            typer.echo(json.dumps({"fault": turn.story.loss, **_describe(turn)}))
         else:
-            typer.echo(formatting.format_loss(story))
-    players = pluralize(len({story.player_id for story in stories}), "player")
+            typer.echo(formatting.format_loss(turn.story))
+    players = pluralize(len({story.timeline.player_id for story in stories}), "player")
     typer.echo(f"{pluralize(len(stories), 'turn')} of {players}", err=True)
     typer.echo(queries.coverage(db).describe_period(), err=True)
 
 
-def _describe(record: TimelineRecord) -> dict[str, object]:
-    story = read_story(record["data"])
-    return {"answer": explain_outcome(story), "reply": write_reply(story), "timeline": record}
+def _describe(turn: Turn) -> dict[str, object]:
+    story = turn.story
+    return {
+        "answer": explain_outcome(story),
+        "reply": write_reply(story),
+        "timeline": turn.as_json(),
+    }
 
 
 def _latest[T](db: sa.Connection, newest_first: list[T], limit: int, missing: str) -> list[T]:
@@ -172,8 +174,8 @@ def _latest[T](db: sa.Connection, newest_first: list[T], limit: int, missing: st
     return newest_first[:limit][::-1]
 
 
-def _print_policies(db: sa.Connection, found: list[TimelineRecord], *, as_json: bool) -> None:
-    for digest in dict.fromkeys(record["data"]["policy"]["digest"] for record in found):
+def _print_policies(db: sa.Connection, found: list[Turn], *, as_json: bool) -> None:
+    for digest in dict.fromkeys(turn.record.data.policy.digest for turn in found):
         if not digest:
             typer.echo("A turn whose start was refused or lost has no policy.", err=True)
             continue
@@ -187,23 +189,21 @@ def _print_policies(db: sa.Connection, found: list[TimelineRecord], *, as_json: 
                 print_line(line)
 
 
-def _print_explanations(found: Sequence[TimelineRecord], *, verbose: bool, as_json: bool) -> None:
+def _print_explanations(found: Sequence[Turn], *, verbose: bool, as_json: bool) -> None:
     if as_json:
-        for record in found:
-            typer.echo(json.dumps(_describe(record)))
+        for turn in found:
+            typer.echo(json.dumps(_describe(turn)))
     else:
-        print_turns(found, Console(highlight=False), verbose=verbose)
+        print_turns([turn.story for turn in found], Console(highlight=False), verbose=verbose)
 
 
-def print_turns(
-    found: Sequence[TimelineRecord], console: Console, *, verbose: bool = False
-) -> None:
+def print_turns(found: Sequence[Story], console: Console, *, verbose: bool = False) -> None:
     """Print timelines, wrapping lines only on a terminal."""
-    for number, record in enumerate(found):
+    for number, story in enumerate(found):
         if number:
             console.print()
             console.rule(characters="-", style="dim")
-        for text, style, indent in formatting.format_turn(record, verbose=verbose):
+        for text, style, indent in formatting.format_turn(story, verbose=verbose):
             lines = [text]
             if console.is_terminal and console.width > indent + _MIN_WRAP_WIDTH:
                 lines = textwrap.wrap(

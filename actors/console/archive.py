@@ -12,7 +12,6 @@ from actors.archive.database import Archive, ArchiveError, start_thread
 from actors.archive.records import MALFORMED, describe_skipped
 from actors.archive.schema import Kind, records, state
 from actors.console.errors import ApiError
-from actors.explain.story import read_story
 from statecharts.base.time import SECOND, from_rfc3339
 
 MINUTE = 60 * SECOND
@@ -109,7 +108,7 @@ def read_statistics(db: sa.Connection, now: int) -> Statistics:
     ).where(records.c.kind == Kind.DECISION, records.c.time >= start, queries.IS_LIVE)
 
     problems = describe_skipped(db)
-    if any(from_rfc3339(gap["until"]) > start for gap in covered.gaps):
+    if any(from_rfc3339(gap.until) > start for gap in covered.gaps):
         problems.append(covered.describe_period())
     return Statistics(
         error=" ".join(problems) or None,
@@ -124,7 +123,7 @@ def _count_transitions(db: sa.Connection, period: queries.TurnFilter) -> dict[st
     """Count how often each transition was `taken` in the latest turns, and how often `late`."""
     counts = defaultdict[str, Counter[str]](lambda: Counter(taken=0, late=0))
     for turn in queries.find_turns(db, period, MAX_TURNS).turns:
-        for transition in read_story(turn["data"]).transitions:
+        for transition in turn.story.timeline.transitions:
             counts[transition.transition_id]["taken"] += 1
             if (transition.late_ms or 0) > LATE_MS:
                 counts[transition.transition_id]["late"] += 1

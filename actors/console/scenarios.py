@@ -2,24 +2,27 @@
 
 import asyncio
 from collections.abc import Callable, Iterator
-from typing import Annotated, cast
+from typing import Annotated
 
 import yaml
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
+from actors.archive.records import read_event
+from actors.archive.turns import merge
 from actors.console.errors import ApiError
 from actors.console.form import CLOSINGS, FieldError, Form
-from actors.console.turns import NO_RECORD, describe_record
+from actors.console.turns import NO_RECORD, describe_turn
 from actors.console.views import Json
-from actors.contract.audit import LateRecord, TimelineRecord
 from actors.explain.ending import How
+from actors.explain.record import TimelineRecord, read_record
+from actors.explain.story import Story
 from actors.policy import PolicyError, documents, scenarios
 from actors.policy.scenarios import FlowDumper, Scenario, format_entries
 from actors.shard.result import ShardStep
 from actors.shard.shard import Shard
-from actors.timeline.late_reports import LateReport, merge
+from actors.timeline.late_reports import LateReport
 from actors.timeline.recorder import AuditRecord, Recorder
-from actors.timeline.timeline import Timeline, entry_count
+from actors.timeline.timeline import Timeline
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND
 from statecharts.messages.errors import format_errors
@@ -220,7 +223,7 @@ def _run_scenario(scenario: Scenario, policies: Policies) -> tuple[Json, list[Ou
         turn_id = first.turn_id
         run["decision"] = {**first.data(), "at_seconds": _elapsed(first.at)}
     if record := _select_record(recorded.records, turn_id):
-        run |= describe_record(record["data"], is_simulated=True)
+        run |= describe_turn(Story(record.data), is_simulated=True)
         # No engine applies a simulated decision. So omit the reply to the player, and do not show
         # the decision as unconfirmed.
         run["reply"] = None
@@ -236,12 +239,12 @@ def _select_record(audit: list[AuditRecord], turn_id: str | None) -> TimelineRec
         return None
     turn_id = turn_id or timelines[-1].turn_id
 
-    reports = [cast("LateRecord", item.as_json()) for item in audit if isinstance(item, LateReport)]
-    records = [
-        cast("TimelineRecord", item.as_json()) for item in timelines if item.turn_id == turn_id
-    ]
-    merged = [merge(record, reports) for record in records]
-    return max(merged, key=entry_count, default=None)
+    late = [read_event(item.as_json(), 0) for item in audit if isinstance(item, LateReport)]
+    own = [read_record(item.as_json()) for item in timelines if item.turn_id == turn_id]
+    merged = [merge(record, [report for _, report in late]) for record in own]
+    return max(
+        merged, key=lambda item: len(item.data.entries) + item.data.omitted_entries, default=None
+    )
 
 
 def _elapsed(time: int) -> float:

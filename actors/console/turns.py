@@ -8,23 +8,23 @@ from itertools import islice
 from typing import NamedTuple
 
 import sqlalchemy as sa
+from msgspec import to_builtins
 
 from actors.archive import queries
 from actors.archive.queries import Coverage, Cursor, TurnFilter
-from actors.archive.records import MALFORMED, describe_skipped
+from actors.archive.records import describe_skipped
 from actors.console.archive import query
 from actors.console.errors import ApiError
 from actors.console.freshness import find_seat_problem
 from actors.console.projections.monitor import Monitor
 from actors.console.search import list_divisions
 from actors.console.views import CONFIRMATION_WAIT, Json, describe_rule_source, describe_seat
-from actors.contract.audit import TimelineRecord, TurnData
+from actors.contract.audit import Decision
 from actors.explain.answer import explain_sentences
 from actors.explain.ending import How
 from actors.explain.phrases import FAULTS
-from actors.explain.record import Decision
 from actors.explain.reply import write_reply
-from actors.explain.story import Story, read_story
+from actors.explain.story import Story
 from statecharts.base.states import OPEN_STATES, State
 from statecharts.base.time import from_rfc3339, to_rfc3339
 from statecharts.decision_table import DECISION_TABLE
@@ -44,7 +44,6 @@ NO_RECORD: Json = {
     "warnings": [],
     "is_provisional": False,
 }
-UNSUPPORTED_RECORD = "This record cannot be explained. A newer version may have written it."
 LATEST_DECISIONS = 20
 MAX_WATCHED_TURNS = 1_000
 
@@ -139,7 +138,7 @@ async def find_turns(monitor: Monitor, match: TurnFilter, listing: Listing) -> J
 
     cursor = found.page.next
     return {
-        "turns": rows + [summarize_record(record, found.covered) for record in found.page.turns],
+        "turns": rows + [summarize_turn(turn.story, found.covered) for turn in found.page.turns],
         "warnings": warnings + found.skipped,
         "coverage": found.description,
         "next_cursor": f"{cursor.time}.{cursor.seq}" if cursor else None,
@@ -159,7 +158,7 @@ async def list_decided_turns(monitor: Monitor) -> Json:
         found = queries.find_decided_turns(db, LATEST_DECISIONS)
         covered = queries.coverage(db)
         return {
-            "turns": [summarize_record(record, covered) for record in found],
+            "turns": [summarize_turn(turn.story, covered) for turn in found],
             "coverage": covered.describe_period(),
             "warnings": describe_skipped(db),
             "is_complete": (covered.until or 0) >= due,
@@ -203,9 +202,9 @@ class TurnLookup:
         if not found.page.turns:
             searched = match if at is None else replace(match, since=at)
             raise self._explain_absence(searched, found)
-        data = found.page.turns[0]["data"]
-        is_provisional = _is_provisional(read_story(data), found.covered)
-        return describe_record(data, is_provisional=is_provisional) | {"warnings": found.skipped}
+        story = found.page.turns[0].story
+        is_provisional = _is_provisional(story, found.covered)
+        return describe_turn(story, is_provisional=is_provisional) | {"warnings": found.skipped}
 
     def _explain_absence(self, match: TurnFilter, found: _Search) -> ApiError:
         # If damaged records were skipped, do not return `unknown-turn`. For that error the page
@@ -257,35 +256,34 @@ def _is_known(monitor: Monitor, covered: Coverage, until: int | None) -> bool:
 
 def _is_provisional(story: Story, covered: Coverage) -> bool:
     """Return whether a turn has no closing, but the archive may not have received it yet."""
-    settled_at = from_rfc3339(story.last_time) + CONFIRMATION_WAIT
+    settled_at = from_rfc3339(story.timeline.last_time) + CONFIRMATION_WAIT
     return story.ending.by is None and (covered.until or 0) < settled_at
 
 
 def _is_intact(covered: Coverage, since: int) -> bool:
     """Return whether the archive has lost no record from a time on."""
-    losses = [from_rfc3339(gap["until"]) for gap in covered.gaps]
+    losses = [from_rfc3339(gap.until) for gap in covered.gaps]
     start = max(covered.since or 0, covered.pruned_before or 0, *losses)
     return start <= since and not covered.unreadable
 
 
-def summarize_record(record: TimelineRecord, covered: Coverage | None = None) -> Json:
-    """Return an audit record as a row of the search results, given what the archive covers."""
-    story = read_story(record["data"])
+def summarize_turn(story: Story, covered: Coverage | None = None) -> Json:
+    """Return a turn as a row of the search results, given what the archive covers."""
     summary: Json = {
-        "turn_id": story.turn_id,
-        "hand_id": story.hand_id,
-        "table_id": story.table_id,
-        "player_id": story.player_id,
-        "seat": story.seat,
+        "turn_id": story.timeline.turn_id,
+        "hand_id": story.timeline.hand_id,
+        "table_id": story.timeline.table_id,
+        "player_id": story.timeline.player_id,
+        "seat": story.timeline.seat,
         "ending": _describe_ending(story),
         "is_provisional": covered is not None and _is_provisional(story, covered),
         "fault": story.loss and FAULTS.get(story.loss, story.loss),
         "late_ms": None,
         "time": story.time,
-        "at": story.last_time,
+        "at": story.timeline.last_time,
         "open": False,
     }
-    if decision := story.decision:
+    if decision := story.timeline.decision:
         summary["late_ms"] = decision.late_ms
         summary["at"] = decision.deadline
     return summary
@@ -312,38 +310,31 @@ def _describe_ending(story: Story) -> Json:
         description["at"] = story.time
     if decision and (story.stands or is_pending):
         description["rule"] = decision.rule
-    if story.replay:
+    if story.timeline.replay:
         description |= {"how": "played_again", "action": None, "rule": None}
     return description
 
 
-def describe_record(
-    data: TurnData, *, is_simulated: bool = False, is_provisional: bool = False
+def describe_turn(
+    story: Story, *, is_simulated: bool = False, is_provisional: bool = False
 ) -> Json:
-    """Return an audit record's data with its explanation and the reply to the player."""
-    description = {**NO_RECORD, "record": data, "is_provisional": is_provisional}
-    try:
-        story = read_story(data)
-        decision = story.decision
-        rule_source = None
-        row = None
-        if decision:
-            rule_source = describe_rule_source(decision.basis, decision.clause)
-            row = _find_decision_row(story, decision)
-        return description | {
-            "started_at": story.start,
-            "ending": _describe_ending(story),
-            "connection": [period._asdict() for period in story.connection.periods],
-            "explanation": explain_sentences(
-                story, is_simulated=is_simulated, is_provisional=is_provisional
-            ),
-            "reply": write_reply(story),
-            "rule_source": rule_source,
-            "decision_row": row,
-            "session_ids": story.connection.session_ids,
-        }
-    except MALFORMED:
-        return description | {"explanation": [UNSUPPORTED_RECORD]}
+    """Return a turn's record with its explanation and the reply to the player."""
+    timeline = story.timeline
+    decision = timeline.decision
+    return NO_RECORD | {
+        "record": to_builtins(timeline),
+        "is_provisional": is_provisional,
+        "started_at": timeline.start,
+        "ending": _describe_ending(story),
+        "connection": [period._asdict() for period in story.connection.periods],
+        "explanation": explain_sentences(
+            story, is_simulated=is_simulated, is_provisional=is_provisional
+        ),
+        "reply": write_reply(story),
+        "rule_source": decision and describe_rule_source(decision.basis, decision.clause),
+        "decision_row": decision and _find_decision_row(story, decision),
+        "session_ids": story.connection.session_ids,
+    }
 
 
 def _find_decision_row(story: Story, decision: Decision) -> int | None:
@@ -356,11 +347,13 @@ def _find_decision_row(story: Story, decision: Decision) -> int | None:
     # A record names only the rule and the action, and two rows have the rule `turn-timeout` with
     # the action check. The first is for a player who counts as present (see `guards.present`), and
     # the second for a player whose gateway has failed. Work out from the record which applied.
-    facts = story.facts
-    if story.extra_time:
+    facts = story.timeline.facts
+    if story.timeline.extra_time:
         is_present = decision.connected
     else:
-        is_present = facts.presence != Presence.DISCONNECTED or bool(story.connected_timeout)
+        is_present = facts.presence != Presence.DISCONNECTED or bool(
+            story.timeline.connected_timeout
+        )
     return rows[-1] if facts.impairment and not is_present else rows[0]
 
 

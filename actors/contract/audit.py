@@ -1,27 +1,24 @@
-"""The JSON types of the audit records.
+"""The audit records. These structs write them, read them, and give their JSON Schemas.
 
 The audit stream also has copies of published messages, such as decisions. Their types are in
 `statecharts.messages.outputs`.
 
-`actors.timeline` and the archive write these records, and `actors.explain` reads them. The
-docstrings become the descriptions in the JSON Schemas, so write them for someone who reads an
-export.
+The docstrings become the descriptions in the schemas, so write them for someone who reads an
+export. A field whose default is None is left out of the JSON, instead of being null.
 
-Nothing validates a record against these types at run time, because a reader must accept the fields
-and the kinds of entry that a later release adds. Records are kept for years, so a field that is
-added later must be optional.
+Records are kept for years, so a field that is added later must have a default. A reader ignores the
+fields that a later release adds, and accepts new values of the fields that are made with `_one_of`.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from enum import StrEnum
-from typing import Annotated, Literal, NotRequired, TypedDict
+from typing import Annotated, Literal
 
-from pydantic import Field, WithJsonSchema, with_config
+from msgspec import UNSET, Meta, Struct, UnsetType, field
 
-from statecharts.base.states import Impairment, State
+from statecharts.base.states import Impairment, State, Trigger
 from statecharts.base.time import MILLISECOND
-from statecharts.messages.outputs import Count, SeatNumber, Timestamp
-from statecharts.model.presence import Presence
+from statecharts.model.presence import LEFT, Presence, SessionStatus
 from statecharts.policies.rules import Action, Basis, Rule
 
 MAX_ENTRIES = 64
@@ -43,6 +40,8 @@ ALREADY_LEFT = "already-left"
 """The id of a leave that arrived before the turn's start."""
 ALREADY_CHOSEN = "already-chosen"
 """The id of a card choice that arrived before the discard's start."""
+BY_ENGINE = ("engine", "fallback")
+"""The values of `by` with which an engine reports its own timeout."""
 
 CLOCK_TOLERANCE = 100 * MILLISECOND
 """How long after a turn's start a player's connect may be dated, and still count as before it.
@@ -65,28 +64,43 @@ def session_digest(id_: int) -> str:
     return f"{id_:016x}"
 
 
-def _values_of(enum: type[StrEnum]) -> WithJsonSchema:
-    return WithJsonSchema({"type": "string", "enum": [member.value for member in enum]})
+def _one_of(values: Iterable[str]) -> Meta:
+    """List today's values in the schema, without making readers refuse others."""
+    return Meta(extra_json_schema={"enum": [str(value) for value in values]})
 
 
-ActionName = Annotated[str, _values_of(Action)]
-PresenceName = Annotated[str, _values_of(Presence)]
-RuleName = Annotated[str, _values_of(Rule)]
-StateName = Annotated[str, _values_of(State)]
-SessionStatusName = Literal["live", "suspended", "dead", "killed", "gone"]
-Verdict = Literal["applied", "ignored", "refused"]
+# Readers compare times as text, and parse them only when they need a duration. So the pattern
+# accepts exactly what `to_rfc3339` can return for the years 1970 to 8999.
+_YEAR = "(?:19[7-9][0-9]|[2-8][0-9]{3})"
+_DAY = "(?!02-(?:29|3)|(?:0[469]|11)-31)(?:0[1-9]|1[0-2])-(?:0[1-9]|[12][0-9]|3[01])"
+_LEAP_YEAR = "(?:..(?:0[48]|[2468][048]|[13579][26])|(?:[2468][048]|[357][26])00)"
+_DATE = f"(?={_YEAR})(?:....-{_DAY}|{_LEAP_YEAR}-02-29)"
+_TIME = rf"^{_DATE}T(?:[01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9]\.[0-9]{{6}}Z\Z"
+Timestamp = Annotated[str, Meta(pattern=_TIME, extra_json_schema={"format": "date-time"})]
+
+MAX_NUMBER = 2**62
+"""Without this bound, a forged number could overflow when it is converted for printing."""
+Integer = Annotated[int, Meta(ge=-MAX_NUMBER, le=MAX_NUMBER)]
+Number = Annotated[float, Meta(ge=-MAX_NUMBER, le=MAX_NUMBER)]
+Count = Annotated[Integer, Meta(extra_json_schema={"exclusiveMinimum": -1})]
+SeatNumber = Annotated[int, Meta(extra_json_schema={"minimum": 0, "maximum": 10})]
+ActionName = Annotated[str, _one_of(Action)]
+ImpairmentName = Annotated[str, _one_of(Impairment)]
+PresenceName = Annotated[str, _one_of(Presence)]
+RuleName = Annotated[str, _one_of(Rule)]
+StateName = Annotated[str, _one_of(State)]
+Verdict = Annotated[str, _one_of(["applied", "ignored", "refused"])]
 Missed = Literal["grace", "protection", "nothing"]
 
 
-@with_config(use_attribute_docstrings=True)
-class _Object(TypedDict):
-    """A JSON object whose fields' docstrings appear in its schema."""
+class _Object(Struct, frozen=True, omit_defaults=True):
+    """A JSON object."""
 
 
 # -- Groups of fields
 
 
-class _Envelope(_Object):
+class _Envelope(_Object, frozen=True, kw_only=True):
     specversion: Literal["1.0"]
     """The version of CloudEvents."""
     id: str
@@ -95,16 +109,18 @@ class _Envelope(_Object):
     """Identifies seatwarden as the record's source."""
 
 
-class _DatedEnvelope(_Envelope):
+class DatedEnvelope(_Envelope, frozen=True, kw_only=True):
+    """The attributes of a CloudEvent that has a time."""
+
     time: Timestamp
     """When the service learned what the record states. In a comparison, when the engine acted."""
-    subject: NotRequired[str]
+    subject: str | None = None
     """`<table_id>/<seat>` for a turn, and `<table_id>` for a hand."""
     datacontenttype: Literal["application/json"]
     """The format of `data`."""
 
 
-class TurnIdentity(_Object):
+class TurnIdentity(_Object, frozen=True, kw_only=True):
     """The fields that identify a turn."""
 
     table_id: str
@@ -121,7 +137,7 @@ class TurnIdentity(_Object):
     """When the turn's clock started. It distinguishes turns for which an engine reused the ids."""
 
 
-class PolicyVersion(_Object):
+class PolicyVersion(_Object, frozen=True, kw_only=True):
     """One version of a policy."""
 
     name: str
@@ -130,147 +146,82 @@ class PolicyVersion(_Object):
     """A hash of the policy's rules."""
 
 
-class ReplacedPolicy(PolicyVersion):
+class ReplacedPolicy(PolicyVersion, frozen=True, kw_only=True):
     """The policy that a turn named, or else the default policy, which did not cover the turn."""
 
     reason: str
     """What the policy does not cover: the turn's `format`, `kind` or `variant`."""
 
 
-class Publisher(_Object, total=False):
-    """The origin of a report."""
-
-    user: str
-    """The broker user that published the report, if known."""
-
-
-class Refusal(_Object, total=False):
-    """The field that only a refused event has."""
-
-    code: str
-    """If the event was refused, the code as in `event.refused`."""
-
-
-class PresenceAfter(_Object, total=False):
-    """The fields that only an event about a player's or a gateway's connection has."""
-
-    connected: bool
-    """Whether `presence` is `connected`."""
-    presence: PresenceName
-    """For an event about connections, the player's presence afterwards."""
-
-
-class Discard(_Object, total=False):
-    """The field that only a discard has."""
-
-    card: str
-    """The card to discard. Until the hand has ended, the archive shows a placeholder."""
-
-
-class Allowances(_Object, total=False):
-    """The fields of a decision under a policy with a grace budget or all-in protection."""
-
-    budget_left_ms: Count
-    """The player's remaining grace budget, if the policy has one."""
-    protection_left: Count
-    """The player's remaining uses of all-in protection, if the policy offers it."""
-    protection_denied_for: str
-    """The gateway's reason for the disconnect, if it cost the player all-in protection.
-
-    Present only if the policy's `not_for_reasons` lists that reason, and nothing else denied the
-    protection.
-    """
-
-
-class LateDisconnect(Publisher):
-    """A disconnect that was reported after the turn had timed out."""
-
-    trigger: str
-    """The type of the event that revealed the disconnect, or `left` if the player had left."""
-    gateway: str
-    """The gateway's `source`."""
-    disconnected_at: Timestamp
-    """The last contact with the player."""
-    missed: Missed
-    """What the player would have received if the report had arrived in time."""
-    by_operator: bool
-    """Whether a gateway's failure or restart caused the disconnect."""
-
-
-class LateReconnect(Publisher):
-    """A reconnect that was reported after the turn had timed out."""
-
-    trigger: str
-    """The type of the event that reported the reconnect."""
-    gateway: str
-    """The gateway's `source`."""
-    reconnected_at: Timestamp
-    """When the player's new session began."""
-
-
 # -- The entries of a timeline
 
 
-class EventPayload(_Object, total=False):
+class Payload(_Object, frozen=True, kw_only=True):
     """The fields of an event's `data` that are recorded. Which are present depends on its type."""
 
     # These are the `audit_fields` of all event types, and `card`.
 
-    hand_id: str
-    turn_id: str
-    player_id: str
+    hand_id: str | None = None
+    turn_id: str | None = None
+    player_id: str | None = None
 
     # turn.started
-    turn_seconds: float
-    format: str
-    kind: str
-    variant: str
-    street: str
-    policy: str
-    connected: bool
-    to_call: int | str
-    contributed: int | str
-    contributed_voluntarily: int | str
-    pots: list[int | str]
-    big_blind: int | str
-    stack: int | str
-    time_bank_seconds: float
-    chosen: str
-    protection_left: int
-    shadow: bool
-    if_uncovered: str
+    turn_seconds: Number | None = None
+    format: str | None = None
+    kind: str | None = None
+    variant: str | None = None
+    street: str | None = None
+    policy: str | None = None
+    connected: bool | None = None
+    to_call: int | str | None = None
+    contributed: int | str | None = None
+    contributed_voluntarily: int | str | None = None
+    pots: list[int | str] | None = None
+    big_blind: int | str | None = None
+    stack: int | str | None = None
+    time_bank_seconds: Number | None = None
+    chosen: str | None = None
+    protection_left: int | None = None
+    shadow: bool | None = None
+    if_uncovered: str | None = None
     """Recorded only if the turn was not covered after all, or its start was refused."""
 
     # Other events of a turn
-    action: str
-    by: Literal["player", "decision", "engine", "fallback"]
-    card: str | None
-    seconds: float
+    action: str | None = None
+    by: Literal["player", "decision", "engine", "fallback"] | None = None
+    card: str | UnsetType | None = UNSET
+    """Null withdraws a choice. A choice has no card if the player does not hold it."""
+    seconds: Number | None = None
 
     # Events of players and gateways
-    session_id: str
-    sole: bool
-    reason: str
-    gateway: str
-    ttl_seconds: float
+    session_id: str | None = None
+    sole: bool | None = None
+    reason: str | None = None
+    gateway: str | None = None
+    ttl_seconds: Number | None = None
 
 
-class EventEntry(Publisher, Refusal, PresenceAfter):
+class _Entry(_Object, tag_field="kind", frozen=True, kw_only=True):
+    """An entry. Its time `at` gives it its place in the timeline."""
+
+
+class Event(_Entry, tag="event", frozen=True, kw_only=True):
     """An incoming event, and how the seat handled it."""
 
-    kind: Literal["event"]
     type: str | None
     """The event's type, such as `turn.started`. Null if it was refused before it reached a seat."""
     id: str
     """The event's id, or `?` if that was unreadable."""
     source: str
     """The event's source, or `?` if that was unreadable."""
+    user: str | None = None
+    """The broker user that published the report, if known."""
     time: Timestamp | None
     """The publisher's timestamp, which for a disconnect is the last contact with the player.
 
     Null if the event was refused before it reached a seat.
     """
-    arrival: Timestamp
+    at: Timestamp = field(name="arrival")
     """When the worker took the event from its queue."""
     effective_time: Timestamp
     """`time`, corrected for clock skew. Never later than `arrival`."""
@@ -280,22 +231,33 @@ class EventEntry(Publisher, Refusal, PresenceAfter):
     """The id of the rule that applied or ignored the event. Null if it was refused."""
     reason: str | None
     """A description of that rule or of the refusal. Its wording may change."""
-    payload: EventPayload
+    code: str | None = None
+    """If the event was refused, the code as in `event.refused`."""
+    connected: bool | None = None
+    """Whether `presence` is `connected`."""
+    presence: PresenceName | None = None
+    """For an event about connections, the player's presence afterwards."""
+    payload: Payload
     """The recorded fields of the event's `data`. The schema of its type describes them."""
 
+    @property
+    def sent_at(self) -> str:
+        """The publisher's time. The recorder does not know it for an event from before the turn."""
+        return self.time or self.effective_time
 
-# `from` is a keyword, so a class cannot declare it.
-_SourceState = TypedDict(
-    "_SourceState", {"from": Annotated[StateName, Field(description="The previous state.")]}
-)
+    @property
+    def is_leave(self) -> bool:
+        """Whether the event reports that a player has left the table."""
+        return self.type == Trigger.PLAYER_DISCONNECTED and self.payload.reason == LEFT
 
 
-class TransitionEntry(_Object, _SourceState):
+class Transition(_Entry, tag="transition", frozen=True, kw_only=True):
     """A change of the seat's state or deadline."""
 
-    kind: Literal["transition"]
     at: Timestamp
     """When the change took effect."""
+    source: StateName = field(name="from")
+    """The previous state."""
     to: StateName
     """The new state."""
     trigger: str
@@ -315,28 +277,29 @@ class TransitionEntry(_Object, _SourceState):
     """Whether `presence` is `connected`."""
     presence: PresenceName
     """The player's presence, as far as it had been reported."""
-    budget_left_ms: NotRequired[Count]
+    budget_left_ms: Count | None = None
     """The player's remaining grace budget, if the policy has one."""
-    time_bank_used_ms: NotRequired[Count]
+    time_bank_used_ms: Count | None = None
     """The charge to the player's time bank, if that had started and the turn is decided or closed.
 
     The figure at the closing replaces the one at the decision.
     """
-    processed_at: NotRequired[Timestamp]
+    processed_at: Timestamp | None = None
     """When the timer fired, if a timer caused the change."""
-    late_ms: NotRequired[Count]
+    late_ms: Count | None = None
     """The time from `at` to `processed_at`."""
 
 
-class DecisionEntry(Discard, Allowances):
+class Decision(_Entry, tag="decision", frozen=True, kw_only=True):
     """The service's decision. Later entries show whether the engine applied it."""
 
-    kind: Literal["decision"]
     action: ActionName
     """The action to take for the player."""
+    card: str | None = None
+    """The card to discard. Until the hand has ended, the archive shows a placeholder."""
     rule: RuleName
     """The reason for the decision."""
-    basis: Annotated[str, _values_of(Basis)]
+    basis: Annotated[str, _one_of(Basis)]
     """Whether the room's published rules cover this case, or the rule is an assumption."""
     clause: str | None
     """The clause of the published rules that the rule implements.
@@ -351,12 +314,26 @@ class DecisionEntry(Discard, Allowances):
     """The time from `deadline` to `processed_at`."""
     connected: bool
     """Whether the player counted as connected."""
+    budget_left_ms: Count | None = None
+    """The player's remaining grace budget, if the policy has one."""
+    protection_left: Count | None = None
+    """The player's remaining uses of all-in protection, if the policy offers it."""
+    protection_denied_for: str | None = None
+    """The gateway's reason for the disconnect, if it cost the player all-in protection.
+
+    Present only if the policy's `not_for_reasons` lists that reason, and nothing else denied the
+    protection.
+    """
+
+    @property
+    def at(self) -> str:
+        """The deadline."""
+        return self.deadline
 
 
-class OutageEntry(_Object):
+class Outage(_Entry, tag="outage", frozen=True, kw_only=True):
     """An outage of the service or a handover between workers."""
 
-    kind: Literal["outage"]
     at: Timestamp
     """When the service adjusted the turn's clock for the outage."""
     start: Timestamp
@@ -370,10 +347,9 @@ class OutageEntry(_Object):
     """The new deadline. Null if no timer was running."""
 
 
-class CutOffEntry(_Object):
+class CutOff(_Entry, tag="cut_off", frozen=True, kw_only=True):
     """A gateway's failure cut the player off, which stopped the turn's clock."""
 
-    kind: Literal["cut_off"]
     at: Timestamp
     """When the service processed the gateway's failure, which can be later than `start`."""
     start: Timestamp
@@ -382,17 +358,16 @@ class CutOffEntry(_Object):
     """For how long the clock stopped, in milliseconds."""
 
 
-class HoldEntry(_Object):
-    """No gateway was serving while the player was absent, which stopped the turn's clock.
+class Hold(_Entry, tag="hold", frozen=True, kw_only=True):
+    """No player could reach the room while this one was absent, which stopped the turn's clock.
 
     A timeline has one entry for each hold. It is placed where the service last prolonged the stop.
     """
 
-    kind: Literal["hold"]
     at: Timestamp
     """When the service last prolonged the stop."""
-    cause: Annotated[str, _values_of(Impairment)]
-    """How the last gateway was lost: `gateway-silent` or `gateway-reset`."""
+    cause: ImpairmentName
+    """`gateway-silent` if the last gateway stopped sending heartbeats, or else `gateway-reset`."""
     start: Timestamp
     """When the hold began, which can be before the turn started."""
     end: Timestamp
@@ -405,15 +380,14 @@ class HoldEntry(_Object):
     """The new deadline. Null if the table was paused."""
 
 
-class AdviceEntry(_Object):
+class Advice(_Entry, tag="advice", frozen=True, kw_only=True):
     """The policy's advice about a player who has timed out, as in `seat.advice`."""
 
-    kind: Literal["advice"]
     at: Timestamp
     """When the advice was given."""
-    advice: Literal["sit_out", "vacate"]
+    advice: Annotated[str, _one_of(["sit_out", "vacate"])]
     """Whether to sit the player out or to vacate their seat."""
-    when: Literal["at_once", "hand_end"]
+    when: Annotated[str, _one_of(["at_once", "hand_end"])]
     """When the engine should follow the advice."""
     decisions: Count
     """The number of decisions counted since the player's last own action."""
@@ -421,10 +395,9 @@ class AdviceEntry(_Object):
     """The number of hands in which those decisions were made."""
 
 
-class UncoveredEntry(_Object):
+class Uncovered(_Entry, tag="uncovered", frozen=True, kw_only=True):
     """The service left the turn to the engine, and will make no decision for it."""
 
-    kind: Literal["uncovered"]
     at: Timestamp
     """When the service left the turn to the engine."""
     reason: str
@@ -435,45 +408,66 @@ class UncoveredEntry(_Object):
     """
 
 
-class LateDisconnectEntry(LateDisconnect):
+class LateDisconnect(_Entry, tag="late_disconnect", frozen=True, kw_only=True):
     """The turn's `turn.late_disconnect` record. Only `explain` and the console add this entry."""
 
-    kind: Literal["late_disconnect"]
     at: Timestamp
-    """When the report arrived."""
+    """When the report arrived. The other fields are those of the record."""
+    trigger: str
+    gateway: str
+    disconnected_at: Timestamp
+    missed: Missed
+    by_operator: bool
+    user: str | None = None
+
+    @property
+    def is_leave(self) -> bool:
+        """Whether the player had left the table."""
+        return self.trigger == LEFT
 
 
-class LateReconnectEntry(LateReconnect):
+class LateReconnect(_Entry, tag="late_reconnect", frozen=True, kw_only=True):
     """The turn's `turn.late_reconnect` record. Only `explain` and the console add this entry."""
 
-    kind: Literal["late_reconnect"]
     at: Timestamp
-    """When the report arrived."""
+    """When the report arrived. The other fields are those of the record."""
+    trigger: str
+    gateway: str
+    reconnected_at: Timestamp
+    user: str | None = None
 
 
-Entry = (
-    EventEntry
-    | TransitionEntry
-    | DecisionEntry
-    | OutageEntry
-    | CutOffEntry
-    | HoldEntry
-    | AdviceEntry
-    | UncoveredEntry
-    | LateDisconnectEntry
-    | LateReconnectEntry
+class Unknown(_Entry, tag="unknown", frozen=True, kw_only=True):
+    """An entry of a kind that this release does not know. Only `explain` and the console add it."""
+
+    name: str
+    """The entry's own `kind`. An export has its other fields."""
+
+
+KnownEntry = (
+    Event
+    | Transition
+    | Decision
+    | Outage
+    | CutOff
+    | Hold
+    | Advice
+    | Uncovered
+    | LateDisconnect
+    | LateReconnect
 )
+Entry = KnownEntry | Unknown
 
 
 # -- Timelines
 
 
-class Session(Publisher):
+class Session(_Object, frozen=True, kw_only=True):
     """One of the player's connections at one instant."""
 
-    session: str
+    digest: str = field(name="session")
     """The 64-bit BLAKE2b digest of the session's id, in hexadecimal."""
-    status: SessionStatusName
+    status: Annotated[str, _one_of(status.name.lower() for status in SessionStatus)]
     """The session's status.
 
     `live`: it is connected. `suspended`: its gateway has stopped sending heartbeats. `dead`: it is
@@ -482,9 +476,11 @@ class Session(Publisher):
     """
     since: Timestamp
     """For a live session, when it connected. For a session that has ended, the last contact."""
+    user: str | None = None
+    """The broker user that published the report, if known."""
 
 
-class Facts(_Object):
+class Facts(_Object, frozen=True, kw_only=True):
     """Totals for a turn, up to the decision or, without a decision, until the turn closed.
 
     The totals are correct even if entries were dropped from the timeline.
@@ -502,32 +498,46 @@ class Facts(_Object):
     """The last contact on the session that ended last, if the player was not always connected."""
     lost_to_gateway: bool
     """Whether that session ended because its gateway was reset or fell silent."""
-    turn_time_ms: int
+    turn_time_ms: Integer
     """The sum of the turn timer, the engine's extensions and, if it started, the time bank."""
-    elapsed_ms: int
+    elapsed_ms: Integer
     """How long the turn's clock ran."""
-    extra_time_ms: int
+    extra_time_ms: Integer
     """The time beyond `turn_time_ms` that the player used because of a disconnect or reconnect.
 
     0 in an impaired turn, where this time counts in `free_time_ms` instead.
     """
-    free_time_ms: int
+    free_time_ms: Integer
     """In an impaired turn, the time used beyond the turn timer and extensions. Otherwise 0.
 
     It includes the time for which the clock was stopped by a cut-off or a hold.
     """
-    impairment: Annotated[str, _values_of(Impairment)] | None
+    impairment: ImpairmentName | None
     """The operator's failure that impaired the turn, if any."""
-    held_ms: NotRequired[Count]
+    held_ms: Count = 0
     """For how long holds stopped the turn's clock, without the time of pauses and outages.
 
-    Present only if the turn waited because no gateway was serving.
+    Present only if the turn waited because no player could reach the room.
     """
-    stopped_ms: NotRequired[Count]
-    """`held_ms`, plus any part of the cut-off stop outside the holds. Present with `held_ms`."""
+    stopped_ms: Count = 0
+    """In a turn with a hold, `held_ms` plus any part of the cut-off stop outside the holds."""
 
 
-class ConnectedTimeout(_Object):
+NO_FACTS = Facts(
+    presence=Presence.CONNECTED.value,
+    disconnects=0,
+    reconnects=0,
+    disconnected_at=None,
+    lost_to_gateway=False,
+    turn_time_ms=0,
+    elapsed_ms=0,
+    extra_time_ms=0,
+    free_time_ms=0,
+    impairment=None,
+)
+
+
+class ConnectedTimeout(_Object, frozen=True, kw_only=True):
     """The timeout of a player who counted as connected."""
 
     at: Timestamp
@@ -536,16 +546,16 @@ class ConnectedTimeout(_Object):
     """The player's sessions at the time of the decision."""
 
 
-class PotLimit(_Object):
+class PotLimit(_Object, frozen=True, kw_only=True):
     """One end of the range of pot sizes to which a tier of the policy's `grace` list applies."""
 
-    big_blinds: float
+    big_blinds: Number
     """The size of the pot at that end."""
     inclusive: bool
     """Whether the tier applies to a pot of exactly that size."""
 
 
-class GracePeriod(_Object):
+class GracePeriod(_Object, frozen=True, kw_only=True):
     """How the policy set the length of a turn's grace period.
 
     The policy's `grace` list has one or more tiers, each of which gives a length for a range of pot
@@ -554,9 +564,9 @@ class GracePeriod(_Object):
 
     tier_ms: Count
     """The length of the grace period according to the tier, before any limit."""
-    turn_time_factor: float | None
+    turn_time_factor: Number | None
     """If the tier defines its length as a multiple of the turn time, that factor."""
-    pot_basis: Literal["total", "main"] | None
+    pot_basis: Annotated[str, _one_of(["total", "main"])] | None
     """Whether the total pot or the main pot selects the tier. Null if there is only one tier."""
     lower_limit: PotLimit | None
     """The tier's smallest pot. Null for the first tier, and in a game without a big blind."""
@@ -564,11 +574,11 @@ class GracePeriod(_Object):
     """The tier's largest pot. Null for the last tier."""
     from_disconnect: bool
     """Whether the period counted from the disconnect, and not from the end of the buffer."""
-    limited_by: Literal["budget", "consecutive_grace_seconds"] | None
+    limited_by: Annotated[str, _one_of(["budget", "consecutive_grace_seconds"])] | None
     """The policy key that shortened the period because of the player's earlier turns, if any."""
     allowed_ms: Count
     """The length that the player was allowed: `tier_ms`, or less if `limited_by` is set."""
-    moved_ms: int
+    moved_ms: Integer
     """How much later the grace period ended because the player reconnected.
 
     A policy can set a time to act after a reconnect. The value is negative if that rule ended the
@@ -576,7 +586,7 @@ class GracePeriod(_Object):
     """
 
 
-class ComparisonSummary(_Object):
+class ComparisonSummary(_Object, frozen=True, kw_only=True):
     """The fields of a `turn.comparison` record that are needed to explain a turn."""
 
     result: str
@@ -585,7 +595,7 @@ class ComparisonSummary(_Object):
     returned_at: Timestamp | None
 
 
-class TurnLink(_Object):
+class TurnLink(_Object, frozen=True, kw_only=True):
     """Another turn of the same hand, seat and player."""
 
     turn_id: str
@@ -594,21 +604,21 @@ class TurnLink(_Object):
     """When that turn started."""
 
 
-class EarlierTurn(TurnLink):
+class EarlierTurn(TurnLink, omit_defaults=False, frozen=True, kw_only=True):
     """The seat's previous turn. If only its id and start are given, it ended in a fold.
 
     If that turn was a replay without an action, the other fields are those of the turn before it.
     """
 
-    by: NotRequired[str | None]
+    by: str | None = None
     """Who chose the action, as in `turn.acted`. Null if no action was reported."""
-    action: NotRequired[str | None]
+    action: str | None = Action.FOLD.value
     """The name of the action that was reported, or else decided, if it is known."""
-    ended_at: NotRequired[Timestamp | None]
+    ended_at: Timestamp | None = None
     """When the action was taken. Null if none was reported."""
 
 
-class Replay(TurnLink):
+class Replay(TurnLink, frozen=True, kw_only=True):
     """The turn that was played in place of this one, and how it ended.
 
     If that happened more than once, this is the last such turn.
@@ -622,7 +632,7 @@ class Replay(TurnLink):
     """When the turn closed. Null if that was not reported."""
 
 
-class TurnData(TurnIdentity):
+class TurnData(TurnIdentity, frozen=True, kw_only=True):
     """A turn and what happened in it."""
 
     policy: PolicyVersion
@@ -633,30 +643,30 @@ class TurnData(TurnIdentity):
     """What happened, in processing order. Skip any `kind` that a later release has added."""
     omitted_entries: Count
     """The number of entries that were dropped because the timeline was too long."""
-    facts: Facts | None
+    recorded_facts: Facts | None = field(name="facts")
     """The turn's totals. Null in the first record of a turn that the policy does not cover."""
-    connected_timeout: NotRequired[ConnectedTimeout]
+    connected_timeout: ConnectedTimeout | None = None
     """Present if the player counted as connected when their time ran out."""
-    grace_period: NotRequired[GracePeriod]
+    grace_period: GracePeriod | None = None
     """Present if the player got a grace period."""
-    replaced_policy: NotRequired[ReplacedPolicy]
+    replaced_policy: ReplacedPolicy | None = None
     """Present if `policy` is the one that the turn's start named in `if_uncovered`."""
-    replay_of: NotRequired[EarlierTurn]
+    replay_of: EarlierTurn | None = None
     """An earlier turn that did not stand, because this turn was played in its place."""
-    follows: NotRequired[EarlierTurn]
+    follows: EarlierTurn | None = None
     """An earlier turn with the same amounts, which another engine had started.
 
     The records do not show whether this turn was played in its place, or in the next betting round.
     """
-    replay: NotRequired[Replay]
+    replay: Replay | None = None
     """Present if this turn did not stand. Only `explain` and the console add this."""
-    same_ids: NotRequired[list[Timestamp]]
+    same_ids: list[Timestamp] | None = None
     """The starts of other turns with the same ids. Only `explain` and the console add this."""
-    comparison: NotRequired[ComparisonSummary]
+    comparison: ComparisonSummary | None = None
     """Fields of the latest `turn.comparison`. Only `explain` and the console add this."""
 
 
-class TimelineRecord(_DatedEnvelope):
+class TimelineRecord(DatedEnvelope, frozen=True, kw_only=True):
     """The events, transitions and decision of one turn.
 
     This record is written when the turn is decided or left to the engine, and again when the turn
@@ -670,32 +680,51 @@ class TimelineRecord(_DatedEnvelope):
 # -- The other records of the audit stream
 
 
-class LateDisconnectData(TurnIdentity, LateDisconnect):
+class LateDisconnectData(TurnIdentity, frozen=True, kw_only=True):
     """The turn and the disconnect."""
 
+    trigger: str
+    """The type of the event that revealed the disconnect, or `left` if the player had left."""
+    gateway: str
+    """The gateway's `source`."""
+    disconnected_at: Timestamp
+    """The last contact with the player."""
+    missed: Missed
+    """What the player would have received if the report had arrived in time."""
+    by_operator: bool
+    """Whether a gateway's failure or restart caused the disconnect."""
+    user: str | None = None
+    """The broker user that published the report, if known."""
 
-class LateDisconnectRecord(_DatedEnvelope):
+
+class LateDisconnectRecord(DatedEnvelope, frozen=True, kw_only=True):
     """A disconnect was reported only after the turn had timed out."""
 
     type: Literal["seatwarden.turn.late_disconnect.v1"]
     data: LateDisconnectData
 
 
-class LateReconnectData(TurnIdentity, LateReconnect):
+class LateReconnectData(TurnIdentity, frozen=True, kw_only=True):
     """The turn and the reconnect."""
 
+    trigger: str
+    """The type of the event that reported the reconnect."""
+    gateway: str
+    """The gateway's `source`."""
+    reconnected_at: Timestamp
+    """When the player's new session began."""
+    user: str | None = None
+    """The broker user that published the report, if known."""
 
-class LateReconnectRecord(_DatedEnvelope):
+
+class LateReconnectRecord(DatedEnvelope, frozen=True, kw_only=True):
     """A reconnect was reported only after the turn had timed out."""
 
     type: Literal["seatwarden.turn.late_reconnect.v1"]
     data: LateReconnectData
 
 
-LateRecord = LateDisconnectRecord | LateReconnectRecord
-
-
-class ComparisonData(TurnIdentity):
+class ComparisonData(TurnIdentity, frozen=True, kw_only=True):
     """The turn, and what the policy would have done."""
 
     policy: PolicyVersion
@@ -707,7 +736,7 @@ class ComparisonData(TurnIdentity):
     """
     engine_action: str | None
     """The engine's name for its action, if it gave one."""
-    result: Literal["same_action", "other_action", "cut_off"]
+    result: Annotated[str, _one_of(ComparisonResult)]
     """How the engine's timeout compares with the policy.
 
     `cut_off` means that the policy would have given the player more time. It does not refer to a
@@ -725,15 +754,15 @@ class ComparisonData(TurnIdentity):
     """The pot in big blinds, as a decimal. Null without a big blind."""
     wait_ms: Count
     """How much longer the policy would have waited, for its decision or the player's return."""
-    action: NotRequired[ActionName]
+    action: ActionName | None = None
     """The policy's action, if it would have made a decision."""
-    rule: NotRequired[RuleName]
+    rule: RuleName | None = None
     """The reason for that decision."""
-    deadline: NotRequired[Timestamp]
+    deadline: Timestamp | None = None
     """When that decision would have been due."""
 
 
-class ComparisonRecord(_DatedEnvelope):
+class ComparisonRecord(DatedEnvelope, frozen=True, kw_only=True):
     """How an engine's own timeout in a shadow turn compares with the policy.
 
     In a shadow turn, the engine runs its own timer, and the service only observes.
@@ -743,7 +772,7 @@ class ComparisonRecord(_DatedEnvelope):
     data: ComparisonData
 
 
-class HandEndData(_Object):
+class HandEndData(_Object, frozen=True, kw_only=True):
     """The hand."""
 
     table_id: str
@@ -752,28 +781,28 @@ class HandEndData(_Object):
     """The hand's id."""
 
 
-class HandEndRecord(_DatedEnvelope):
+class HandEndRecord(DatedEnvelope, frozen=True, kw_only=True):
     """A hand with a discard ended, so its cards may be shown."""
 
     type: Literal["seatwarden.hand.end.v1"]
     data: HandEndData
 
 
-class PolicyData(PolicyVersion):
+class PolicyData(PolicyVersion, frozen=True, kw_only=True):
     """The policy."""
 
     text: str
     """The policy as YAML, including its defaults."""
 
 
-class PolicyRecord(_Envelope):
+class PolicyRecord(_Envelope, frozen=True, kw_only=True):
     """The text of a policy that other records name."""
 
     type: Literal["seatwarden.policy.v1"]
     data: PolicyData
 
 
-class GapData(_Object):
+class GapData(_Object, frozen=True, kw_only=True):
     """A period from which records may be missing."""
 
     reason: str
@@ -786,13 +815,13 @@ class GapData(_Object):
     """The start of the period, or null if it is unknown."""
     until: Timestamp
     """The end of the period."""
-    queue: NotRequired[str]
+    queue: str | None = None
     """The shard's queue, if a worker found the gap."""
-    offset: NotRequired[int | None]
+    offset: int | UnsetType | None = UNSET
     """The audit stream's first offset after the gap, if the archiver found it."""
 
 
-class GapRecord(_DatedEnvelope):
+class GapRecord(DatedEnvelope, frozen=True, kw_only=True):
     """The broker lost a shard's events. The archive keeps only `data`, as `archive.gap`."""
 
     type: Literal["seatwarden.gap.v1"]
@@ -802,7 +831,7 @@ class GapRecord(_DatedEnvelope):
 # -- The archive's own records, which are not CloudEvents
 
 
-class UnreadableRecord(_Object):
+class UnreadableRecord(_Object, frozen=True, kw_only=True):
     """The archiver set aside a message or record that it could not read."""
 
     reason: str
@@ -811,7 +840,7 @@ class UnreadableRecord(_Object):
     """The message's offset in the audit stream."""
 
 
-class Requester(_Object):
+class Requester(_Object, frozen=True, kw_only=True):
     """The person who asked for a deletion."""
 
     user: str
@@ -822,7 +851,7 @@ class Requester(_Object):
     """The authenticated PostgreSQL login. Null on SQLite."""
 
 
-class PruneData(Requester):
+class PruneData(Requester, frozen=True, kw_only=True):
     """What was deleted, and who asked for the deletion."""
 
     removed: dict[str, Count]
@@ -833,13 +862,13 @@ class PruneData(Requester):
     """That record's hash in hexadecimal, from which the chain continues."""
 
 
-class PruneRecord(_Object):
+class PruneRecord(_Object, frozen=True, kw_only=True):
     """The oldest records were deleted."""
 
     data: PruneData
 
 
-class ErasureData(Requester):
+class ErasureData(Requester, frozen=True, kw_only=True):
     """What was erased, and who asked for the erasure."""
 
     records: Count
@@ -848,7 +877,7 @@ class ErasureData(Requester):
     """The ids of the unreadable records whose content was deleted."""
 
 
-class ErasureRecord(_Object):
+class ErasureRecord(_Object, frozen=True, kw_only=True):
     """A player's id was erased."""
 
     data: ErasureData

@@ -5,14 +5,18 @@ Input schemas accept what the decoder accepts, except that they cannot check the
 types in the module `audit`.
 """
 
+import ast
+import inspect
 import json
+from collections import ChainMap, defaultdict
 from collections.abc import Mapping
-from types import get_original_bases
-from typing import Any, is_typeddict
+from functools import cache
+from itertools import pairwise
+from typing import Any
 
-from pydantic import BaseModel, TypeAdapter
-from pydantic.json_schema import GenerateJsonSchema, JsonSchemaMode
-from pydantic_core.core_schema import TypedDictSchema
+import msgspec
+from pydantic import BaseModel
+from pydantic.json_schema import JsonSchemaMode
 
 from actors.contract import audit, examples
 from actors.contract.messages import (
@@ -74,7 +78,7 @@ _REQUIRED = ["specversion", "id", "source", "type", "time"]
 def audit_schemas() -> dict[str, Schema]:
     """Return the schema of every audit record that is not an output, by name."""
     return {
-        name: {"$schema": _DIALECT, "title": name, **_typed_dict_schema(record)}
+        name: {"$schema": _DIALECT, "title": name, **_struct_schema(record)}
         for name, record in audit.RECORDS.items()
     }
 
@@ -193,20 +197,55 @@ def _non_nullable(schema: Schema) -> Schema:
     return {"anyOf": branches, **rest}
 
 
-class _InheritingGenerator(GenerateJsonSchema):
-    """Keeps the docstrings of the fields that a `TypedDict` inherits, which pydantic omits."""
+def _struct_schema(record: type) -> Schema:
+    schema = msgspec.json.schema(record)
+    definitions = schema.pop("$defs")
+    for name, definition in definitions.items():
+        struct = getattr(audit, name)
+        docstrings = ChainMap(*(_read_docstrings()[base.__name__] for base in struct.__mro__))
+        properties = definition["properties"]
+        for field in msgspec.structs.fields(struct):
+            item = properties[field.encode_name]
+            item.pop("default", None)
+            if field.default is None and struct.__struct_config__.omit_defaults:
+                item = _non_nullable(item)
+            if field.name in docstrings:
+                item["description"] = docstrings[field.name]
+            properties[field.encode_name] = item
+    return dict(_simplify(schema, _normalize(definitions)))
 
-    def typed_dict_schema(self, schema: TypedDictSchema) -> Schema:
-        result = super().typed_dict_schema(schema)
-        for base in get_original_bases(schema["cls"]):
-            if is_typeddict(base):
-                result["properties"] |= _typed_dict_schema(base)["properties"]
-        return result
+
+@cache
+def _read_docstrings() -> dict[str, dict[str, str]]:
+    """Return the docstrings of the audit records' fields by class. Python does not keep them."""
+    docstrings = defaultdict[str, dict[str, str]](dict)
+    for node in ast.parse(inspect.getsource(audit)).body:
+        if not isinstance(node, ast.ClassDef):
+            continue
+        for statements in pairwise(node.body):
+            match statements:
+                case ast.AnnAssign(target=ast.Name(name)), ast.Expr(ast.Constant(str(text))):
+                    docstrings[node.name][name] = text
+    return docstrings
 
 
-def _typed_dict_schema(typed_dict: type) -> Schema:
-    schema = TypeAdapter(typed_dict).json_schema(schema_generator=_InheritingGenerator)
-    return dict(_simplify(schema, schema.get("$defs", {})))
+def _normalize(value: Any) -> Any:  # noqa: ANN401 - any part of a schema
+    """Write msgspec's schema in the same form as the messages' schemas."""
+    if isinstance(value, list):
+        return [_normalize(item) for item in value]
+    if not isinstance(value, Mapping):
+        return value
+    result = {name: _normalize(item) for name, item in value.items() if name != "discriminator"}
+    for bound in ("minimum", "maximum"):
+        if abs(result.get(bound, 0)) == audit.MAX_NUMBER:
+            del result[bound]
+    if result.get("format") == "date-time":
+        result |= TIMESTAMP_SCHEMA
+    if "enum" in result:
+        result["type"] = "string"
+        if len(result["enum"]) == 1:
+            [result["const"]] = result.pop("enum")
+    return result
 
 
 def _model_schema(model: type[BaseModel], mode: JsonSchemaMode) -> Schema:

@@ -3,9 +3,9 @@
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from actors.contract.audit import TurnData
 from actors.demo.events import InputEvent
-from actors.explain.story import read_story
+from actors.explain.record import read_timeline
+from actors.explain.story import Story
 from actors.shard.shard import Shard
 from actors.timeline.recorder import Recorder
 from actors.timeline.timeline import Timeline
@@ -22,7 +22,7 @@ class Example(NamedTuple):
     """A turn's timeline, and what it shows."""
 
     title: str
-    turn: TurnData
+    turn: Story
 
 
 def find_examples(events: Iterable[InputEvent], policies: Policies) -> list[Example]:
@@ -36,12 +36,12 @@ def find_examples(events: Iterable[InputEvent], policies: Policies) -> list[Exam
     for title, is_example in kinds.items():
         candidates = [turn for turn in turns if is_example(turn)]
         if candidates:
-            shortest = min(candidates, key=lambda turn: len(turn["entries"]))
+            shortest = min(candidates, key=lambda turn: len(turn.timeline.entries))
             examples.append(Example(title, shortest))
     return examples
 
 
-def _replay(events: Iterable[InputEvent], policies: Policies) -> Iterator[TurnData]:
+def _replay(events: Iterable[InputEvent], policies: Policies) -> Iterator[Story]:
     """Yield the timelines that a worker would record for these events.
 
     The events are replayed because the demo has no archive from which to read the timelines.
@@ -54,28 +54,28 @@ def _replay(events: Iterable[InputEvent], policies: Policies) -> Iterator[TurnDa
         recorded = recorder.record([*fired.steps, *applied.steps])
         for record in recorded.records:
             if isinstance(record, Timeline):
-                yield record.as_json()["data"]
+                yield Story(read_timeline(record.as_json()["data"]))
 
 
-def _shows_a_disconnect(turn: TurnData) -> bool:
+def _shows_a_disconnect(turn: Story) -> bool:
     """Return whether the player's socket closed during the turn, and was reported at once."""
-    for entry in turn["entries"]:
-        if entry["kind"] == "event" and entry["type"] == Trigger.PLAYER_DISCONNECTED:
-            return entry["time"] == entry["arrival"]
+    for event in turn.timeline.events:
+        if event.type == Trigger.PLAYER_DISCONNECTED:
+            return event.time == event.at
     return False
 
 
-def _is_folded_after_grace(turn: TurnData) -> bool:
-    ending = read_story(turn).ending
+def _is_folded_after_grace(turn: Story) -> bool:
+    ending = turn.ending
     decision = ending.decision
     if decision is None or ending.by != "decision":
         return False
     return decision.rule == Rule.GRACE_EXPIRED and decision.basis == Basis.PUBLISHED
 
 
-def _returns_and_acts(turn: TurnData) -> bool:
-    ending = read_story(turn).ending
+def _returns_and_acts(turn: Story) -> bool:
+    ending = turn.ending
     if ending.by != "player" or ending.action == "fold":  # A fold is the other example.
         return False
-    states = [entry["to"] for entry in turn["entries"] if entry["kind"] == "transition"]
+    states = [entry.to for entry in turn.timeline.transitions]
     return State.DISCONNECTION_GRACE in states

@@ -334,7 +334,7 @@ def print_summary(
 def print_examples(console: Console, examples: Sequence[Example]) -> None:
     """Print each example's timeline as `explain` does, and then the command to try next."""
     for title, turn in examples:
-        console.out(f"\n{title} ({turn['player_id']}):")
+        console.out(f"\n{title} ({turn.timeline.player_id}):")
         for line in format_short_turn(turn):
             console.print(Text(line.text, style=line.style), soft_wrap=True)
     console.out("\nNext, read the policy's rules and assumptions:")

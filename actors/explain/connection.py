@@ -17,9 +17,10 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from actors.contract.audit import ALREADY_CHOSEN, CLOCK_TOLERANCE, PROTECTED_ENTRIES, session_digest
-from actors.explain.ending import NOTABLE_DELAY, Ending, How
-from actors.explain.record import (
+from actors.contract.audit import (
+    ALREADY_CHOSEN,
+    CLOCK_TOLERANCE,
+    PROTECTED_ENTRIES,
     Decision,
     Entry,
     Event,
@@ -27,10 +28,11 @@ from actors.explain.record import (
     LateReconnect,
     Outage,
     Session,
-    Timeline,
     Transition,
-    elapsed,
+    session_digest,
 )
+from actors.explain.ending import NOTABLE_DELAY, Ending, How
+from actors.explain.record import Timeline, elapsed
 from statecharts.admission import Admission
 from statecharts.base.digests import digest64
 from statecharts.base.states import State, Trigger

@@ -17,17 +17,9 @@ the decision. This package uses the following terms for that difference:
 from enum import StrEnum
 from typing import NamedTuple
 
-from actors.explain.record import (
-    Decision,
-    Entry,
-    Event,
-    Timeline,
-    Transition,
-    Uncovered,
-    elapsed,
-)
-from statecharts.admission import Admission
-from statecharts.base.states import Signal, State, Trigger
+from actors.contract.audit import Decision, Event
+from actors.explain.record import Timeline, elapsed
+from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND
 from statecharts.policies.rules import Action, is_name_of
 
@@ -42,7 +34,6 @@ For example, if the engine applies a decision less than this long after the dead
 explanation gives the deadline as the time of the action.
 """
 _KNOWN_ACTIONS = (*Action, "bet", "call", "raise", "sit_out")
-_CLOSINGS = {item.id for item in Admission if item.signal in {Signal.CLOSE, Signal.START}}
 
 
 class How(StrEnum):
@@ -147,56 +138,30 @@ class Ending(NamedTuple):
 
 
 def find_ending(timeline: Timeline) -> Ending:
-    """Return how a turn ended, or raise `ValueError` if its closing is malformed."""
-    entries = timeline.entries
-    is_shadow = bool(timeline.opening and timeline.opening.payload.shadow)
-    ending = Ending(How.UNCONFIRMED, timeline.decision, is_shadow)
-
-    # The seat forgets a turn that it leaves to the engine, so no transition marks that turn's end.
-    # Look for the closing among the events instead.
-    if notices := timeline.select(Uncovered):
-        if timeline.decision is None:  # Otherwise the service lost the turn only after deciding it.
-            ending = ending._replace(how=How.UNCOVERED, uncovered=notices[0].reason)
-        for entry in entries[entries.index(notices[0]) :]:
-            if isinstance(entry, Event) and entry.transition_id in _CLOSINGS:
-                return _close(ending, entry)
+    """Return how a turn ended."""
+    decision = timeline.decision
+    closing = timeline.closing
+    ending = Ending(
+        how=How.UNCOVERED if timeline.uncovered else How.UNCONFIRMED,
+        decision=decision,
+        is_shadow=timeline.is_shadow,
+        by=timeline.closed_by,
+        at=timeline.closed_at,
+        reported_at=closing.at if closing else "",
+        uncovered=timeline.uncovered,
+        source=closing.source if isinstance(closing, Event) else None,
+    )
+    if closing is None:
         return ending
+    if not isinstance(closing, Event) or closing.type != Trigger.TURN_ACTED:
+        return ending._replace(how=How.NO_ACTION, reason=closing.reason)
 
-    cause: Entry | None = None
-    for entry in entries:
-        if isinstance(entry, Transition) and entry.to == State.IDLE:
-            if isinstance(cause, Event) and cause.type == entry.trigger:
-                return _close(ending, cause)
-            return ending._replace(
-                how=How.NO_ACTION,
-                by=entry.trigger,
-                at=entry.at,
-                reported_at=entry.at,
-                reason=entry.reason,
-            )
-        cause = entry
-    return ending
-
-
-def _close(ending: Ending, event: Event) -> Ending:
-    """Return `ending`, completed with the details of the event that closed the turn."""
-    ending = ending._replace(at=event.effective_time, reported_at=event.at, source=event.source)
-    if event.type != Trigger.TURN_ACTED:
-        return ending._replace(how=How.NO_ACTION, by=event.type, reason=event.reason)
-
-    by = event.payload.by
-    if by is None:
-        raise ValueError("the closing does not say who acted")
-    action = event.payload.action
-    decision = ending.decision
-    if by != "decision":
-        how = How(by)
+    action = closing.payload.action
+    if ending.by and ending.by != "decision":
+        how = How(ending.by)
     elif decision is None or ending.is_shadow:
         how = How.OTHER_ACTION
     else:
         is_same = action is None or is_name_of(action, decision.action)
         how = How.APPLIED if is_same else How.OTHER_ACTION
-        # The engine responded to the decision, so it cannot have acted before the deadline. An
-        # earlier time means that the engine's clock is behind.
-        ending = ending._replace(at=max(ending.at, decision.deadline))
-    return ending._replace(how=how, by=by, action=action, card=event.payload.card or None)
+    return ending._replace(how=how, action=action, card=closing.payload.card or None)

@@ -2,10 +2,10 @@
 
 from collections.abc import Iterator
 
-from actors.contract.audit import NOT_COVERED
+from actors.contract.audit import NOT_COVERED, CutOff
 from actors.explain.connection import Connection
 from actors.explain.ending import Ending, How
-from actors.explain.record import CutOff, Timeline
+from actors.explain.record import Timeline
 from statecharts.base.states import Impairment, Trigger
 from statecharts.model.presence import Presence
 

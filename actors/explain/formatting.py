@@ -8,7 +8,7 @@ import json
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 
-from msgspec import UNSET
+from msgspec import UNSET, to_builtins
 
 from actors.contract.audit import (
     ALREADY_CHOSEN,
@@ -17,8 +17,21 @@ from actors.contract.audit import (
     CHOICE_NOT_COUNTED,
     LEFT_TO_ENGINE,
     NOT_COVERED,
-    TimelineRecord,
-    TurnData,
+    Advice,
+    CutOff,
+    Decision,
+    Entry,
+    Event,
+    Hold,
+    KnownEntry,
+    LateDisconnect,
+    LateReconnect,
+    Outage,
+    Payload,
+    Session,
+    Transition,
+    Uncovered,
+    Unknown,
 )
 from actors.explain.answer import explain_sentences
 from actors.explain.ending import Ending, How
@@ -34,27 +47,9 @@ from actors.explain.phrases import (
     format_interval,
     session_name,
 )
-from actors.explain.record import (
-    Advice,
-    CutOff,
-    Decision,
-    Entry,
-    Event,
-    Hold,
-    Json,
-    KnownEntry,
-    LateDisconnect,
-    LateReconnect,
-    Outage,
-    Payload,
-    Session,
-    Transition,
-    Uncovered,
-    Unknown,
-    elapsed,
-)
+from actors.explain.record import Json, elapsed
 from actors.explain.reply import write_reply
-from actors.explain.story import PublishedDecision, Story, read_story
+from actors.explain.story import PublishedDecision, Story
 from statecharts.admission import Admission
 from statecharts.base.formatting import (
     escape_unprintable,
@@ -115,14 +110,13 @@ class _Row(NamedTuple):
     style: str = ""
 
 
-def format_turn(record: TimelineRecord, *, verbose: bool = False) -> Iterator[Line]:
+def format_turn(story: Story, *, verbose: bool = False) -> Iterator[Line]:
     """Yield a turn's outcome, then its ids and rule, then its timeline.
 
     Args:
-        record: The turn's audit record.
+        story: The turn.
         verbose: Whether to add the player's sessions, ignored events and each entry's raw fields.
     """
-    story = read_story(record["data"])
     headline, *sentences = explain_sentences(story)
     lines = [Line(headline, "bold")]
     lines += [Line(f"- {sentence}", indent=2) for sentence in sentences]
@@ -132,27 +126,33 @@ def format_turn(record: TimelineRecord, *, verbose: bool = False) -> Iterator[Li
         lines.append(Line(f"{label:<{_LABEL_WIDTH}}{value}", indent=_LABEL_WIDTH))
 
     lines.append(Line(""))
-    lines += _format_timeline(story, record["data"], verbose=verbose)
+    lines += _format_timeline(story, verbose=verbose)
     lines += [Line(note, "dim") for note in _timeline_notes(story, verbose=verbose)]
 
     for line in lines:
         yield line._replace(text=escape_unprintable(line.text))
 
 
-def format_short_turn(data: TurnData) -> Iterator[Line]:
+def format_short_turn(story: Story) -> Iterator[Line]:
     """Yield only a turn's headline and its timeline."""
-    story = read_story(data)
     headline, *_ = explain_sentences(story)
-    for line in (Line(headline, "bold"), *_format_timeline(story, data, verbose=False)):
+    for line in (Line(headline, "bold"), *_format_timeline(story, verbose=False)):
         yield line._replace(text=escape_unprintable(line.text))
 
 
 def _summary_fields(story: Story, *, verbose: bool) -> Iterator[tuple[str, str]]:
-    policy = story.policy.name
-    yield "Player", f"{story.player_id} at table {story.table_id}, seat {story.seat}"
-    yield "Turn", f"{story.turn_id} of hand {story.hand_id}, {story.last_time[:10]}"
+    timeline = story.timeline
+    policy = timeline.policy.name
+    yield (
+        "Player",
+        f"{timeline.player_id} at table {timeline.table_id}, seat {timeline.seat}",
+    )
+    yield (
+        "Turn",
+        f"{timeline.turn_id} of hand {timeline.hand_id}, {timeline.last_time[:10]}",
+    )
     # A turn whose start was refused or lost has no policy, and so no digest.
-    if digest := story.policy.digest:
+    if digest := timeline.policy.digest:
         if verbose:
             policy = f"{policy} (digest {digest})"
         yield "Policy", policy
@@ -161,7 +161,7 @@ def _summary_fields(story: Story, *, verbose: bool) -> Iterator[tuple[str, str]]
     if reply := write_reply(story):
         yield "Reply", f'"{reply}"'
     if verbose:
-        for session in story.sessions:
+        for session in timeline.sessions:
             name = session_name(story, session)
             yield "Session", f"{name}: {_format_session(session)}"
             if name.startswith("#"):
@@ -190,31 +190,31 @@ def _format_rule(decision: Decision) -> str:
     return f"{rule} (stated in the policy)"
 
 
-def _format_timeline(story: Story, data: TurnData, *, verbose: bool) -> Iterator[Line]:
-    """Yield the table of entries. `data` supplies the fields that are shown as they are stored."""
+def _format_timeline(story: Story, *, verbose: bool) -> Iterator[Line]:
+    """Yield the table of entries."""
     yield Line(_ROW.format("TIME (UTC)", "ELAPSED", "EVENT", "DETAILS"), "bold")
-    for entry, stored in zip(story.entries, data["entries"], strict=True):
+    for entry in story.timeline.entries:
         if not verbose and _is_routine(entry):
             continue
         if isinstance(entry, Unknown):
             yield Line(f"Unknown entry {entry.name!r}. Upgrade seatwarden to read it.", "dim")
             continue
 
-        row = _event_row(entry, stored, story) if isinstance(entry, Event) else _row(entry, story)
-        offset = f"{elapsed(story.start, entry.at) / SECOND:.1f} s"
+        row = _event_row(entry, story) if isinstance(entry, Event) else _row(entry, story)
+        offset = f"{elapsed(story.timeline.start, entry.at) / SECOND:.1f} s"
         text = _ROW.format(format_time_of_day(entry.at), offset, row.label, row.details)
         yield Line(text.rstrip(), row.style, _DETAILS_COLUMN)
         if verbose:
-            yield from _format_raw_fields(stored)
+            yield from _format_raw_fields(to_builtins(entry))
 
 
 def _timeline_notes(story: Story, *, verbose: bool) -> Iterator[str]:
-    if story.ending.is_engine_timed and any(story.deadlines):
+    if story.ending.is_engine_timed and any(story.timeline.deadlines):
         yield "These timers are the service's. They did not apply at the table."
-    ignored = [event for event in story.events if event.verdict == "ignored"]
+    ignored = [event for event in story.timeline.events if event.verdict == "ignored"]
     if ignored and not verbose:
         yield f"{pluralize(len(ignored), 'ignored event')} hidden. Use --verbose to show all."
-    if omitted := story.omitted_entries:
+    if omitted := story.timeline.omitted_entries:
         yield f"The timeline was too long to keep in full. Entries dropped: {omitted}."
 
 
@@ -274,7 +274,7 @@ def _outage_row(entry: Outage, story: Story) -> _Row:
     return _Row("Clock adjusted", details, "magenta")
 
 
-def _event_row(entry: Event, stored: Json, story: Story) -> _Row:
+def _event_row(entry: Event, story: Story) -> _Row:
     name = entry.type or "message"
     label = "Action reported" if name == "turn.acted" else _humanize(name)
     if entry.verdict == "refused":
@@ -289,8 +289,8 @@ def _event_row(entry: Event, stored: Json, story: Story) -> _Row:
     if entry.is_leave:
         label = "Player left"
     phrases = list(_describe_other_ids(entry.payload, story))
-    phrases += _describe_payload(entry, stored["payload"], story)
-    if entry.transition_id in (LEFT_TO_ENGINE, ALREADY_PAUSED) and story.is_foreign(entry):
+    phrases += _describe_payload(entry, story)
+    if entry.transition_id in (LEFT_TO_ENGINE, ALREADY_PAUSED) and story.timeline.is_foreign(entry):
         phrases.append(f"from another process ({entry.source})")
     return _Row(label, ", ".join(phrases))
 
@@ -298,16 +298,16 @@ def _event_row(entry: Event, stored: Json, story: Story) -> _Row:
 def _describe_other_ids(payload: Payload, story: Story) -> Iterator[str]:
     """Yield the ids that belong to another turn, hand or player."""
     pairs = {
-        "turn": (payload.turn_id, story.turn_id),
-        "hand": (payload.hand_id, story.hand_id),
-        "player": (payload.player_id, story.player_id),
+        "turn": (payload.turn_id, story.timeline.turn_id),
+        "hand": (payload.hand_id, story.timeline.hand_id),
+        "player": (payload.player_id, story.timeline.player_id),
     }
     for name, (id_, own_id) in pairs.items():
         if id_ not in (None, own_id):
             yield f"{name} {id_}"
 
 
-def _describe_payload(event: Event, stored: Json, story: Story) -> Iterator[str]:
+def _describe_payload(event: Event, story: Story) -> Iterator[str]:
     payload = event.payload
     match event.type:
         case "turn.started" if payload.turn_seconds is not None:
@@ -317,7 +317,7 @@ def _describe_payload(event: Event, stored: Json, story: Story) -> Iterator[str]
         case _ if event.transition_id in (ALREADY_PAUSED, ALREADY_LEFT):
             yield f"since {format_time_of_day(event.effective_time)}"
         case "turn.extended":
-            yield f"by {payload.seconds:g} s"
+            yield f"by {payload.seconds or 0:g} s"
         case "card.chosen":
             yield _format_choice(event)
         case "player.connected" | "player.disconnected":
@@ -327,6 +327,7 @@ def _describe_payload(event: Event, stored: Json, story: Story) -> Iterator[str]
             if payload.reason:
                 yield payload.reason
         case _:
+            stored = to_builtins(payload)
             yield from (
                 f"{name} {value}" for name, value in stored.items() if name not in _ID_FIELDS
             )
@@ -359,14 +360,14 @@ def _describe_start(payload: Payload) -> Iterator[str]:
     yield f"{payload.turn_seconds:g} s to act"
     if payload.time_bank_seconds:
         yield f"time bank {payload.time_bank_seconds:g} s"
-    if payload.kind != "betting":
+    if payload.kind and payload.kind != "betting":
         yield payload.kind.replace("_", "-")
     if payload.to_call is not None:
         voluntary = payload.contributed_voluntarily
         note = "" if voluntary is None else f" ({voluntary} voluntarily)"
         yield f"{payload.to_call} to call"
         yield f"put in {payload.contributed}{note}"
-        yield f"pot {' + '.join(map(str, payload.pots))}"
+        yield f"pot {' + '.join(map(str, payload.pots or []))}"
         yield f"big blind {payload.big_blind}"
     if payload.chosen:
         yield f"{payload.chosen} selected"
@@ -406,7 +407,7 @@ def format_decision(decision: PublishedDecision) -> str:
     data = decision.event["data"]
     action = _format_action(data["action"], data.get("card"))
     summary = f"{action} ({data['rule']})  {_format_response(decision.ending)}"
-    if decision.story and decision.story.replay:
+    if decision.story and decision.story.timeline.replay:
         summary += ", then played again"
     notes = [f"policy {data['policy']['name']}", f"decided {format_lateness(data['late_ms'])}"]
     if decision.late_disconnect is not None:
@@ -441,15 +442,16 @@ def summarize_decisions(decisions: list[PublishedDecision]) -> str:
 
 def format_loss(story: Story) -> str:
     """Format a turn that a player lost while the operator was at fault, on one line."""
+    timeline = story.timeline
     action = story.ending.action or "no action reported"
-    if story.decision and story.ending.how is How.APPLIED:
-        action = story.decision.action
-    elif story.decision and story.ending.how is How.UNCONFIRMED:
-        action = f"{story.decision.action} (not confirmed)"
+    if timeline.decision and story.ending.how is How.APPLIED:
+        action = timeline.decision.action
+    elif timeline.decision and story.ending.how is How.UNCONFIRMED:
+        action = f"{timeline.decision.action} (not confirmed)"
     fault = story.loss or ""
-    ids = f"turn {story.turn_id}, hand {story.hand_id}, player {story.player_id}"
+    ids = f"turn {timeline.turn_id}, hand {timeline.hand_id}, player {timeline.player_id}"
     return escape_unprintable(
-        f"{story.time[:10]} {format_time_of_day(story.time)}  {story.table_id}/{story.seat}"
+        f"{story.time[:10]} {format_time_of_day(story.time)}  {timeline.table_id}/{timeline.seat}"
         f"  {action}  {FAULTS.get(fault, fault)}  {ids}"
     )
 

@@ -5,10 +5,6 @@ from collections.abc import Mapping
 from actors.contract.audit import (
     LOST,
     REFUSED,
-)
-from actors.explain import faults
-from actors.explain.ending import Ending
-from actors.explain.record import (
     CutOff,
     Decision,
     Hold,
@@ -16,8 +12,10 @@ from actors.explain.record import (
     LateReconnect,
     Outage,
     Session,
-    elapsed,
 )
+from actors.explain import faults
+from actors.explain.ending import Ending
+from actors.explain.record import elapsed
 from actors.explain.story import Story
 from statecharts.base.formatting import format_duration, format_time_of_day
 from statecharts.base.states import Impairment, Trigger

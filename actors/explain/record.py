@@ -1,7 +1,7 @@
-"""A turn's audit record as typed, immutable values. `actors.contract.audit` describes the fields.
+"""Read audit records into the structs of `actors.contract.audit`, and navigate a timeline.
 
-This is the only module that reads a record's JSON. It declares just the fields that explanations
-use, and accepts any other field or kind of entry, because a later release may have added it.
+Everything here is a plain fact of the record. The archive's hashed columns are derived from some of
+these facts, so their definitions must never change. A judgement belongs in `story`.
 
 Times are RFC 3339 strings, which sort in time order. Durations are in microseconds, unless their
 name gives another unit.
@@ -9,32 +9,36 @@ name gives another unit.
 
 from collections.abc import Mapping
 from functools import cached_property, lru_cache
-from typing import Annotated, Any, Literal, get_args
+from typing import Any, get_args
 
 import msgspec
-from msgspec import UNSET, Meta, Struct, UnsetType, field
 
-from actors.contract.audit import Missed
-from statecharts.base.states import GRACE_STATES, OPEN_STATES, State, Trigger
+from actors.contract import audit
+from actors.contract.audit import (
+    NO_FACTS,
+    Decision,
+    Entry,
+    Event,
+    Facts,
+    Hold,
+    KnownEntry,
+    Outage,
+    Transition,
+    Uncovered,
+    Unknown,
+)
+from statecharts.admission import Admission
+from statecharts.base.money import format_sum
+from statecharts.base.states import GRACE_STATES, OPEN_STATES, Signal, State, Trigger
 from statecharts.base.time import from_rfc3339
-from statecharts.model.presence import LEFT, Presence
 
 Json = Mapping[str, Any]
 """An output, or a record of any type, as JSON types."""
 HIDDEN_CARD = "[hidden until the hand ends]"
 HIDDEN_OTHER_CARD = "[another card, hidden until the hand ends]"
 """Stands for a discarded card that is not the decision's."""
-# Without the bounds, a forged number could overflow when it is converted for printing.
-_Integer = Annotated[int, Meta(ge=-(2**62), le=2**62)]
-_Number = Annotated[float, Meta(ge=-1e18, le=1e18)]
-_Amount = int | str
-
-
-class Time(str):
-    """A valid RFC 3339 timestamp."""
-
-    __slots__ = ()
-
+_KNOWN_KINDS = {kind.__struct_config__.tag for kind in get_args(KnownEntry)}
+_CLOSINGS = {item.id for item in Admission if item.signal in {Signal.CLOSE, Signal.START}}
 
 parse_time = lru_cache(maxsize=1024)(from_rfc3339)
 """`from_rfc3339` with a cache, because a record repeats the same few times."""
@@ -45,307 +49,8 @@ def elapsed(start: str, end: str) -> int:
     return parse_time(end) - parse_time(start)
 
 
-# -- Entries
-
-
-class Payload(Struct, frozen=True):
-    """The recorded fields of an event."""
-
-    hand_id: str | None = None
-    turn_id: str | None = None
-    player_id: str | None = None
-    turn_seconds: _Number | None = None
-    kind: str = "betting"
-    variant: str | None = None
-    policy: str | None = None
-    if_uncovered: str | None = None
-    connected: bool | None = None
-    to_call: _Amount | None = None
-    contributed: _Amount | None = None
-    contributed_voluntarily: _Amount | None = None
-    pots: tuple[_Amount, ...] = ()
-    big_blind: _Amount | None = None
-    time_bank_seconds: _Number = 0
-    chosen: str | None = None
-    shadow: bool = False
-    action: str | None = None
-    by: Literal["player", "decision", "engine", "fallback"] | None = None
-    card: str | UnsetType | None = UNSET
-    """None withdraws a choice. A choice's card is unset if the player does not hold it."""
-    seconds: _Number = 0
-    session_id: str | None = None
-    sole: bool = False
-    reason: str | None = None
-
-
-class _Entry(Struct, frozen=True, tag_field="kind"):
-    """An entry. Its time `at` gives it its place in the timeline."""
-
-
-class Event(_Entry, frozen=True, tag="event"):
-    """An incoming event. `at` is its arrival."""
-
-    type: str | None
-    source: str
-    time: Time | None
-    at: Time = field(name="arrival")
-    effective_time: Time
-    verdict: str
-    transition_id: str | None
-    reason: str | None
-    payload: Payload
-    code: str | None = None
-    user: str | None = None
-    presence: str | None = None
-
-    @property
-    def sent_at(self) -> str:
-        """The publisher's time. The recorder does not know it for an event from before the turn."""
-        return self.time or self.effective_time
-
-    @property
-    def is_leave(self) -> bool:
-        """Whether the event reports that a player has left the table."""
-        return self.type == Trigger.PLAYER_DISCONNECTED and self.payload.reason == LEFT
-
-
-class Transition(_Entry, frozen=True, tag="transition"):
-    """A change of the seat's state or deadline."""
-
-    at: Time
-    source: str = field(name="from")
-    to: str
-    trigger: str
-    until: Time | None
-    transition_id: str
-    reason: str | None
-    presence: str
-    budget_left_ms: _Integer | None = None
-    time_bank_used_ms: _Integer = 0
-    late_ms: _Integer | None = None
-
-
-class Decision(_Entry, frozen=True, tag="decision"):
-    """The service's decision."""
-
-    action: str
-    rule: str
-    basis: str
-    clause: str | None
-    deadline: Time
-    processed_at: Time
-    late_ms: _Integer
-    connected: bool
-    card: str | None = None
-    budget_left_ms: _Integer | None = None
-    protection_left: _Integer | None = None
-    protection_denied_for: str | None = None
-
-    @property
-    def at(self) -> str:
-        """The deadline."""
-        return self.deadline
-
-
-class Outage(_Entry, frozen=True, tag="outage"):
-    """An outage or a handover. If it ends before it starts, the service's clock was set back."""
-
-    at: Time
-    start: Time
-    end: Time
-    until: Time | None
-
-
-class CutOff(_Entry, frozen=True, tag="cut_off"):
-    """A gateway's failure cut the player off, which stopped the turn's clock."""
-
-    at: Time
-    start: Time
-    stop_ms: _Integer
-
-
-class Hold(_Entry, frozen=True, tag="hold"):
-    """No gateway was serving while the player was absent, which stopped the turn's clock."""
-
-    at: Time
-    cause: str
-    start: Time
-    end: Time
-    until: Time | None
-
-
-class Advice(_Entry, frozen=True, tag="advice"):
-    """The policy's advice about a player who has timed out."""
-
-    at: Time
-    advice: str
-    when: str
-    decisions: _Integer
-    hands: _Integer
-
-
-class Uncovered(_Entry, frozen=True, tag="uncovered"):
-    """The service left the turn to the engine."""
-
-    at: Time
-    reason: str
-
-
-class LateDisconnect(_Entry, frozen=True, tag="late_disconnect"):
-    """A disconnect that was reported after the turn had timed out."""
-
-    at: Time
-    trigger: str
-    gateway: str
-    disconnected_at: Time
-    missed: Missed
-    by_operator: bool
-
-    @property
-    def is_leave(self) -> bool:
-        """Whether the player had left the table."""
-        return self.trigger == LEFT
-
-
-class LateReconnect(_Entry, frozen=True, tag="late_reconnect"):
-    """A reconnect that was reported after the turn had timed out."""
-
-    at: Time
-    reconnected_at: Time
-
-
-class Unknown(_Entry, frozen=True, tag="unknown"):
-    """An entry of a kind that a later release has added."""
-
-    name: str
-
-
-KnownEntry = (
-    Event
-    | Transition
-    | Decision
-    | Outage
-    | CutOff
-    | Hold
-    | Advice
-    | Uncovered
-    | LateDisconnect
-    | LateReconnect
-)
-Entry = KnownEntry | Unknown
-_KNOWN_KINDS = {kind.__struct_config__.tag for kind in get_args(KnownEntry)}
-
-
-# -- The other parts of a record
-
-
-class Policy(Struct, frozen=True):
-    """A version of a policy. `reason` says what a replaced policy does not cover."""
-
-    name: str
-    digest: str
-    reason: str = ""
-
-
-class Session(Struct, frozen=True):
-    """One of the player's connections at one instant."""
-
-    digest: str = field(name="session")
-    status: str
-    since: Time
-    user: str | None = None
-
-
-class Facts(Struct, frozen=True):
-    """A turn's totals, which are right even if the timeline omits entries."""
-
-    presence: str
-    disconnects: _Integer
-    reconnects: _Integer
-    disconnected_at: Time | None
-    lost_to_gateway: bool
-    turn_time_ms: _Integer
-    elapsed_ms: _Integer
-    extra_time_ms: _Integer
-    free_time_ms: _Integer
-    impairment: str | None
-    held_ms: _Integer = 0
-    stopped_ms: _Integer = 0
-
-
-_NO_FACTS = Facts(Presence.CONNECTED, 0, 0, None, False, 0, 0, 0, 0, None)  # noqa: FBT003
-
-
-class ConnectedTimeout(Struct, frozen=True):
-    """The timeout of a player who counted as connected."""
-
-    at: Time
-    sessions: tuple[Session, ...]
-
-
-class PotLimit(Struct, frozen=True):
-    """One end of the range of pot sizes to which a tier of grace periods applies."""
-
-    big_blinds: _Number
-    inclusive: bool
-
-
-class GracePeriod(Struct, frozen=True):
-    """How the policy set the length of the grace period."""
-
-    tier_ms: _Integer
-    turn_time_factor: _Number | None
-    pot_basis: str | None
-    lower_limit: PotLimit | None
-    upper_limit: PotLimit | None
-    from_disconnect: bool
-    limited_by: str | None
-    allowed_ms: _Integer
-    moved_ms: _Integer
-
-
-class Comparison(Struct, frozen=True):
-    """How the engine's timeout in a shadow turn compares with the policy."""
-
-    result: str
-    deadline: Time | None
-    disconnected_at: Time | None
-    returned_at: Time | None
-
-
-class Link(Struct, frozen=True):
-    """Another turn of the same hand, seat and player, and how it ended."""
-
-    turn_id: str
-    started_at: Time
-    by: str | None = None
-    action: str | None = "fold"
-    """If a link does not say how its turn ended, that turn ended in a fold."""
-    ended_at: Time | None = None
-
-
-class Timeline(Struct, frozen=True, dict=True):
+class Timeline(audit.TurnData, frozen=True, dict=True):
     """A turn's record. The module `ending` defines the terms used here."""
-
-    table_id: str
-    seat: int
-    hand_id: str
-    turn_id: str
-    player_id: str
-    started_at: Time
-    policy: Policy
-    sessions: tuple[Session, ...]
-    entries: tuple[Entry, ...]
-    omitted_entries: _Integer
-    recorded_facts: Facts | None = field(name="facts")
-    connected_timeout: ConnectedTimeout | None = None
-    grace_period: GracePeriod | None = None
-    replaced_policy: Policy | None = None
-    replay_of: Link | None = None
-    follows: Link | None = None
-    replay: Link | None = None
-    same_ids: tuple[Time, ...] = ()
-    comparison: Comparison | None = None
 
     def select[T](self, kind: type[T]) -> list[T]:
         """Return the entries of one kind."""
@@ -354,7 +59,7 @@ class Timeline(Struct, frozen=True, dict=True):
     @property
     def facts(self) -> Facts:
         """The totals, which are zero for an uncovered turn that has only just started."""
-        return self.recorded_facts or _NO_FACTS
+        return self.recorded_facts or NO_FACTS
 
     @cached_property
     def events(self) -> list[Event]:
@@ -372,14 +77,14 @@ class Timeline(Struct, frozen=True, dict=True):
         return next((entry for entry in self.entries if isinstance(entry, Decision)), None)
 
     @property
-    def until_decision(self) -> tuple[Entry, ...]:
+    def until_decision(self) -> list[Entry]:
         """The entries up to and including the decision, or all of them if there is none."""
         if self.decision is None:
             return self.entries
         return self.entries[: self.entries.index(self.decision) + 1]
 
     @property
-    def after_decision(self) -> tuple[Entry, ...]:
+    def after_decision(self) -> list[Entry]:
         """The entries that follow the decision."""
         return self.entries[len(self.until_decision) :]
 
@@ -391,6 +96,68 @@ class Timeline(Struct, frozen=True, dict=True):
             return None
         # The start of a different turn is recorded with its ids only, and did not open this turn.
         return None if first.payload.turn_seconds is None else first
+
+    @property
+    def is_shadow(self) -> bool:
+        """Whether the engine ran its own timer, and the service only observed."""
+        return bool(self.opening and self.opening.payload.shadow)
+
+    @cached_property
+    def notice(self) -> Uncovered | None:
+        """The entry with which the service first left the turn to the engine, if it did."""
+        return next(iter(self.select(Uncovered)), None)
+
+    @property
+    def uncovered(self) -> str | None:
+        """Why the turn was left to the engine, unless it had already been decided by then."""
+        return self.notice.reason if self.notice and self.decision is None else None
+
+    @cached_property
+    def closing(self) -> Event | Transition | None:
+        """The event that closed the turn or, if the record lacks that, the seat's transition."""
+        # The seat forgets a turn that it leaves to the engine, so no transition marks that turn's
+        # end. Look for the closing among the events instead.
+        if self.notice:
+            later = self.entries[self.entries.index(self.notice) :]
+            events = (entry for entry in later if isinstance(entry, Event))
+            return next((event for event in events if event.transition_id in _CLOSINGS), None)
+
+        cause: Entry | None = None
+        for entry in self.entries:
+            if isinstance(entry, Transition) and entry.to == State.IDLE:
+                return cause if isinstance(cause, Event) and cause.type == entry.trigger else entry
+            cause = entry
+        return None
+
+    @property
+    def closed_by(self) -> str | None:
+        """The `by` field of `turn.acted`. If another trigger closed the turn, its name."""
+        closing = self.closing
+        if isinstance(closing, Event):
+            return closing.payload.by if closing.type == Trigger.TURN_ACTED else closing.type
+        return closing.trigger if closing else None
+
+    @property
+    def closed_at(self) -> str:
+        """When the turn closed at the table. It is empty if the record has no closing."""
+        closing = self.closing
+        if not isinstance(closing, Event):
+            return closing.at if closing else ""
+        if self.closed_by == "decision" and self.decision and not self.is_shadow:
+            # The engine responded to the decision, so it cannot have acted before the deadline. An
+            # earlier time means that the engine's clock is behind.
+            return max(closing.effective_time, self.decision.deadline)
+        return closing.effective_time
+
+    @property
+    def last_time(self) -> str:
+        """When the last thing in the turn happened: its closing, its decision or its start.
+
+        The record's own `time` is when the service learned of that event, which after an outage can
+        be much later.
+        """
+        deadline = self.decision.deadline if self.decision else ""
+        return max(self.start, self.closed_at or deadline)
 
     @property
     def start(self) -> str:
@@ -444,13 +211,31 @@ class Timeline(Struct, frozen=True, dict=True):
         return self.opening is not None and event.source != self.opening.source
 
 
-def read[T](value: object, kind: type[T]) -> T:
-    """Convert JSON types to one of this module's types, or raise `ValueError`."""
-    return msgspec.convert(value, kind, dec_hook=_read_time)  # type: ignore[arg-type]
+class TimelineRecord(audit.TimelineRecord, frozen=True, kw_only=True):
+    """A turn's record with its envelope."""
+
+    data: Timeline
 
 
-def mark_unknown_entries(data: Json) -> Json:
-    """Return a turn's data with each entry of an unknown kind in the form of `Unknown`."""
+def read_timeline(data: Json) -> Timeline:
+    """Convert the `data` of a turn's audit record.
+
+    Raises:
+        ValueError: If the record is malformed. `LookupError` and `TypeError` mean the same.
+    """
+    return _check(msgspec.convert(_mark_unknown_entries(data), Timeline))
+
+
+def read_record(event: Json) -> TimelineRecord:
+    """Like `read_timeline`, for the whole CloudEvent."""
+    record = msgspec.convert(
+        {**event, "data": _mark_unknown_entries(event["data"])}, TimelineRecord
+    )
+    _check(record.data)
+    return record
+
+
+def _mark_unknown_entries(data: Json) -> Json:
     entries = [
         entry if entry["kind"] in _KNOWN_KINDS else {"kind": "unknown", "name": entry["kind"]}
         for entry in data["entries"]
@@ -458,7 +243,12 @@ def mark_unknown_entries(data: Json) -> Json:
     return {**data, "entries": entries}
 
 
-@lru_cache(maxsize=1024)
-def _read_time(_: type, text: str) -> Time:
-    parse_time(text)
-    return Time(text)
+def _check(timeline: Timeline) -> Timeline:
+    """Refuse what could not be explained, although every field has the right type."""
+    if timeline.decision and timeline.recorded_facts is None:
+        raise ValueError("the turn has a decision, but no facts")
+    if timeline.closing and timeline.closed_by is None:
+        raise ValueError("the closing does not say who acted")
+    if timeline.grace_period and timeline.opening and (pots := timeline.opening.payload.pots):
+        format_sum(pots)
+    return timeline

@@ -8,21 +8,18 @@ from collections.abc import Iterator, Mapping
 
 from actors.contract.audit import (
     NOT_COVERED,
+    CutOff,
+    Decision,
+    EarlierTurn,
+    LateDisconnect,
+    Replay,
 )
 from actors.explain.ending import Ending, How
 from actors.explain.phrases import (
     TOO_LATE,
     format_applied,
 )
-from actors.explain.record import (
-    HIDDEN_CARD,
-    HIDDEN_OTHER_CARD,
-    CutOff,
-    Decision,
-    LateDisconnect,
-    Link,
-    elapsed,
-)
+from actors.explain.record import HIDDEN_CARD, HIDDEN_OTHER_CARD, elapsed
 from actors.explain.stops import NOTABLE_DURATION, Stops
 from actors.explain.story import Story
 from statecharts.base.formatting import escape_unprintable
@@ -73,7 +70,7 @@ def write_reply(story: Story) -> str | None:
     Returns:
         Text that is safe to print, or None if the record shows nothing that a player may dispute.
     """
-    if story.recorded_facts is None:
+    if story.timeline.recorded_facts is None:
         return None
     ending = story.ending
     if ending.how is How.PLAYER:
@@ -87,9 +84,9 @@ def write_reply(story: Story) -> str | None:
 
 def _explain_own_action(story: Story) -> Iterator[str]:
     """Describe a turn in which the player acted, unless nothing about it needs explaining."""
-    if replay := story.replay:
+    if replay := story.timeline.replay:
         yield _describe_replay(story, replay)
-    elif story.replay_of or story.bank_use or story.facts.held_ms:
+    elif story.timeline.replay_of or story.bank_use or story.timeline.facts.held_ms:
         yield from _describe_holds(story)
         yield from _describe_interruption(story)
         yield f"You acted{_format_applied(story.ending)} at {_format_time(story.ending.at)}."
@@ -126,7 +123,7 @@ def _explain_timeout(story: Story) -> list[str]:
         sentences += _describe_connection(story)
         sentences += _describe_return(story)
         sentences.append(outcome)
-    if not story.replay:
+    if not story.timeline.replay:
         sentences += _describe_cancellation(story)
     sentences += _describe_uncounted_choice(story)
     sentences += _describe_return_after_closing(story)
@@ -156,27 +153,27 @@ def _format_seconds(microseconds: int) -> str:
 
 
 def _introduce_turn(story: Story) -> Iterator[str]:
-    start = story.start
+    start = story.timeline.start
     time = f"{_format_time(start)} UTC on {start[:10]}"
-    if story.is_start_lost:
-        yield f"Your turn in hand {story.hand_id} ended at {time}."
+    if story.timeline.is_start_lost:
+        yield f"Your turn in hand {story.timeline.hand_id} ended at {time}."
     else:
-        yield f"Your turn in hand {story.hand_id} started at {time}."
-    if link := story.replay_of:
+        yield f"Your turn in hand {story.timeline.hand_id} started at {time}."
+    if link := story.timeline.replay_of:
         yield "It was played again in place of an earlier turn, which did not stand."
         if link.by == How.PLAYER:
             yield f"Earlier, {_describe_link(link)}, but a fault on our side lost that action."
-    elif story.follows and story.follows.by:
-        yield f"In your previous turn, {_describe_link(story.follows)}."
+    elif story.timeline.follows and story.timeline.follows.by:
+        yield f"In your previous turn, {_describe_link(story.timeline.follows)}."
 
 
 def _describe_time(story: Story, decision: Decision) -> Iterator[str]:
-    if story.start != story.started_at:
-        time = _format_time(story.started_at)
-        delay = _format_seconds(elapsed(story.start, story.started_at))
+    if story.timeline.start != story.timeline.started_at:
+        time = _format_time(story.timeline.started_at)
+        delay = _format_seconds(elapsed(story.timeline.start, story.timeline.started_at))
         yield f"Because of a delay of {delay} on our side, your clock started only at {time}."
 
-    facts = story.facts
+    facts = story.timeline.facts
     deadline = _format_time(decision.deadline)
     allowed = f"You had {_format_seconds(facts.turn_time_ms * MILLISECOND)} to act"
     wait = (facts.elapsed_ms - facts.turn_time_ms) * MILLISECOND
@@ -196,7 +193,7 @@ def _describe_time_bank(story: Story) -> Iterator[str]:
 
 
 def _describe_holds(story: Story) -> Iterator[str]:
-    if held := story.facts.held_ms * MILLISECOND:
+    if held := story.timeline.facts.held_ms * MILLISECOND:
         yield (
             "For a time you could not reach our servers, because of a fault on our side, so we"
             f" stopped your clock for {_format_seconds(held)}."
@@ -216,10 +213,10 @@ def _describe_stops(story: Story) -> Iterator[str]:
     elif stops.outages:
         yield f"An outage on our side stopped your clock for {length}, which did not count."
 
-    for entry in story.select(CutOff):
+    for entry in story.timeline.select(CutOff):
         if stops.cut_off:
             length = _format_seconds(stops.cut_off)
-            start = _format_time(max(entry.start, story.started_at))
+            start = _format_time(max(entry.start, story.timeline.started_at))
             yield f"To give you time to come back, we stopped your clock for {length} from {start}."
 
     yield from _describe_holds(story)
@@ -236,7 +233,7 @@ def _describe_pauses(story: Story, stops: Stops) -> str:
     length = _format_seconds(stops.rest)
     if stops.cut_off is None:
         cause = "Your clock was stopped to give you time to come back, and for any table pause"
-    elif story.was_paused:
+    elif story.timeline.was_paused:
         cause = "The table was paused"
     else:
         cause = "Your clock was stopped"
@@ -249,7 +246,7 @@ def _describe_pauses(story: Story, stops: Stops) -> str:
 
 def _describe_adjustments(story: Story) -> Iterator[str]:
     adjustments = story.adjustments
-    types = {event.type for event in adjustments if not story.is_foreign(event)}
+    types = {event.type for event in adjustments if not story.timeline.is_foreign(event)}
     if Trigger.TABLE_PAUSED in types:
         yield "The table was paused during your turn."
     if Trigger.TURN_EXTENDED in types:
@@ -280,10 +277,10 @@ def _describe_uncovered_interruption(story: Story) -> Iterator[str]:
 def _describe_interruption(story: Story) -> Iterator[str]:
     """Describe an absence from which the player had returned when their time ran out."""
     ending = story.ending
-    facts = story.facts
+    facts = story.timeline.facts
     if facts.presence != Presence.CONNECTED:
         return
-    if story.omitted_entries:  # The latest return may have been omitted.
+    if story.timeline.omitted_entries:  # The latest return may have been omitted.
         if facts.disconnects and ending.awaited_decision:
             yield "Our contact with you was interrupted for part of the turn."
         return
@@ -311,7 +308,7 @@ def _describe_interruption(story: Story) -> Iterator[str]:
 
 def _describe_connection(story: Story) -> Iterator[str]:
     ending = story.ending
-    facts = story.facts
+    facts = story.timeline.facts
     late = story.connection.late_disconnect
     if left_at := story.connection.left_at:
         yield f"You left the table at {_format_time(left_at)}."
@@ -446,7 +443,7 @@ def _describe_applied(story: Story, decision: Decision) -> str:
     end = ending.at if ending.is_delayed else decision.deadline
     reconnect = story.connection.late_reconnect
     returned_in_time = reconnect is not None and reconnect.time <= end
-    is_back = story.facts.presence == Presence.CONNECTED or returned_in_time
+    is_back = story.timeline.facts.presence == Presence.CONNECTED or returned_in_time
     choice = story.late_choice
 
     # Do not use the rule's standard sentence if the engine discarded a different card, or if the
@@ -482,7 +479,7 @@ def _describe_applied(story: Story, decision: Decision) -> str:
 def _describe_outcome(story: Story) -> str | None:
     ending = story.ending
     decision = ending.awaited_decision
-    if replay := story.replay:
+    if replay := story.timeline.replay:
         return _describe_replay(story, replay)
     if ending.how is How.APPLIED and decision and _is_known(decision):
         return _describe_applied(story, decision)
@@ -500,7 +497,7 @@ def _describe_outcome(story: Story) -> str | None:
     return f"The automatic action was {action}, but we have no record that the game applied it."
 
 
-def _describe_link(link: Link) -> str:
+def _describe_link(link: EarlierTurn | Replay) -> str:
     """State how another turn ended."""
     name = _name_action(link.action or "")
     action = f" ({name})" if name else ""
@@ -512,12 +509,12 @@ def _describe_link(link: Link) -> str:
     return f"the game acted for you{action} at {time}"
 
 
-def _describe_replay(story: Story, replay: Link) -> str:
+def _describe_replay(story: Story, replay: Replay) -> str:
     ending = story.ending
     if ending.how is How.PLAYER:
         own = f"You acted{_format_applied(ending)} at {_format_time(ending.at)}"
         first = f"{own}, but because of a fault on our side that action did not stand."
-    elif ending.is_action or story.decision:
+    elif ending.is_action or story.timeline.decision:
         first = "An automatic action was recorded for this turn, but it did not stand."
     else:
         first = "The game was restarted on our side, and cancelled this turn."
@@ -546,12 +543,12 @@ def _describe_faults(story: Story) -> Iterator[str]:
             " tried to return through it. So you got all the time that our rules allow, and this"
             " turn does not count against you."
         )
-    elif story.facts.impairment:
+    elif story.timeline.facts.impairment:
         yield (
             "A fault on our side affected this turn, so you got all the time that our rules allow,"
             " and it does not count against you."
         )
-    for entry in story.select(LateDisconnect):
+    for entry in story.timeline.select(LateDisconnect):
         if not story.connection.uncertain_disconnect:
             yield from _describe_late_disconnect(story.connection.with_last_contact(entry))
 

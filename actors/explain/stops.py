@@ -13,16 +13,9 @@ and pauses do not explain.
 from itertools import pairwise
 from typing import NamedTuple
 
+from actors.contract.audit import CutOff, Decision, Event, Outage, Transition
 from actors.explain.ending import NOTABLE_DELAY
-from actors.explain.record import (
-    CutOff,
-    Decision,
-    Event,
-    Outage,
-    Timeline,
-    Transition,
-    elapsed,
-)
+from actors.explain.record import Timeline, elapsed
 from statecharts.admission import Admission
 from statecharts.base.states import OPEN_STATES, Trigger
 from statecharts.base.time import MILLISECOND, from_rfc3339

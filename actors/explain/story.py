@@ -1,6 +1,6 @@
 """A turn's story: everything that explanations, lists and the report state about the turn.
 
-`read_story` checks a record once. Any story that it returns can be printed, and its readers only
+The story of any timeline that `record` has read can be printed. Its readers only
 word or count what they find here, so they cannot disagree with each other.
 
 The module `ending` defines the terms *at the table*, *closing*, *shadow turn* and *left to the
@@ -10,25 +10,24 @@ responsible. Free time is all the time used beyond the turn timer and its extens
 includes the time bank, the cut-off stop and holds.
 """
 
+from dataclasses import dataclass
 from functools import cached_property
 from typing import NamedTuple
 
 from msgspec import UNSET
 
-from actors.contract.audit import ALREADY_CHOSEN, ALREADY_PAUSED, CHOICE_NOT_COUNTED, LEFT_TO_ENGINE
+from actors.contract.audit import (
+    ALREADY_CHOSEN,
+    ALREADY_PAUSED,
+    CHOICE_NOT_COUNTED,
+    LEFT_TO_ENGINE,
+    Event,
+    LateDisconnect,
+)
 from actors.explain import faults
 from actors.explain.connection import Connection
 from actors.explain.ending import NOTABLE_DELAY, REPLACED, Ending, How, find_ending
-from actors.explain.record import (
-    HIDDEN_CARD,
-    Event,
-    Json,
-    LateDisconnect,
-    Timeline,
-    elapsed,
-    mark_unknown_entries,
-    read,
-)
+from actors.explain.record import HIDDEN_CARD, Json, Timeline, elapsed
 from actors.explain.stops import Stops, measure_stops, select_late_resumes
 from statecharts.admission import Admission
 from statecharts.base.money import format_sum
@@ -91,54 +90,50 @@ class BankUse(NamedTuple):
         return self.bank is not None and self.bank - self.used < MILLISECOND
 
 
-class Story(Timeline, frozen=True, dict=True):
-    """What happened in a turn."""
+@dataclass(frozen=True)
+class Story:
+    """The conclusions about a turn. Each is worked out when it is first needed."""
+
+    timeline: Timeline
 
     # -- How did it end?
 
     @cached_property
     def ending(self) -> Ending:
         """How the turn ended at the table."""
-        return find_ending(self)
-
-    @property
-    def last_time(self) -> str:
-        """When the last thing in the turn happened: its closing, its decision or its start.
-
-        The record's own `time` is when the service learned of that event, which after an outage can
-        be much later.
-        """
-        if self.ending.at:
-            return max(self.start, self.ending.at)
-        if self.decision:
-            return max(self.start, self.decision.deadline)
-        return self.start
+        return find_ending(self.timeline)
 
     @property
     def time(self) -> str:
         """The time by which lists show and order the turn. `queries.turn_time` selects it."""
-        decision = self.decision
+        decision = self.timeline.decision
         is_answered = decision and self.ending.by == "decision"
-        if decision and is_answered and elapsed(decision.deadline, self.last_time) < NOTABLE_DELAY:
+        if (
+            decision
+            and is_answered
+            and elapsed(decision.deadline, self.timeline.last_time) < NOTABLE_DELAY
+        ):
             return decision.deadline
-        return self.last_time
+        return self.timeline.last_time
 
     @property
     def stands(self) -> bool:
         """Whether the engine applied the decision as it was made, and no replay has undone that."""
-        return self.ending.follows_decision and not self.replay
+        return self.ending.follows_decision and not self.timeline.replay
 
     @property
     def is_outdated(self) -> bool:
         """Whether the turn was decided only because an extension or a pause was delayed."""
-        return any(event.transition_id == Admission.MISSED_BY_DECISION.id for event in self.events)
+        return any(
+            event.transition_id == Admission.MISSED_BY_DECISION.id for event in self.timeline.events
+        )
 
     @property
     def adjustments(self) -> list[Event]:
         """The pauses, resumes, extensions and choices in a turn that was left to the engine."""
         if not self.ending.uncovered:
             return []
-        events = (event for event in self.events if event.type in _ADJUSTING_EVENTS)
+        events = (event for event in self.timeline.events if event.type in _ADJUSTING_EVENTS)
         adjustments = [
             event
             for event in events
@@ -152,91 +147,104 @@ class Story(Timeline, frozen=True, dict=True):
     @cached_property
     def fault(self) -> str | None:
         """The gravest of the operator's failures that are known to have affected the turn."""
-        return next(faults.find_faults(self, self.ending, self.connection), None)
+        return next(faults.find_faults(self.timeline, self.ending, self.connection), None)
 
     @property
     def is_precaution(self) -> bool:
         """Whether the turn is free although no failure is known to have affected the player."""
-        return faults.is_precaution(self, self.connection)
+        return faults.is_precaution(self.timeline, self.connection)
 
     @property
     def was_restarted(self) -> bool:
         """Whether another engine closed the turn when it took the table over."""
-        return faults.was_restarted(self, self.ending)
+        return faults.was_restarted(self.timeline, self.ending)
 
     @property
     def loss(self) -> str | None:
         """The operator's fault, if the turn then ended for good without the player's action."""
         ending = self.ending
-        if self.replay or ending.how is How.PLAYER or ending.is_shadow:
+        if self.timeline.replay or ending.how is How.PLAYER or ending.is_shadow:
             return None
         is_timeout = ending.is_action or ending.awaited_decision is not None
         return self.fault if is_timeout or self.was_restarted else None
 
     # -- Was the player connected?
 
+    @cached_property
+    def disconnects(self) -> int:
+        """How often the player is known to have been disconnected, or has gained by seeming so.
+
+        `facts.disconnects` also counts a gateway that merely fell silent.
+        """
+        facts = self.timeline.facts
+        is_counted = facts.presence == Presence.DISCONNECTED or facts.reconnects
+        count = facts.disconnects if is_counted and not self.ending.uncovered else 0
+        # A player can get extra time or protection by connecting a second session, while the first
+        # session still appears to be open.
+        if self.extra_ms > 0 or (self.used_protection and not self.is_free):
+            return max(count, 1)
+        return count if count > 0 and self.connection.shows_disconnect else 0
+
     @property
-    def had_disconnect(self) -> bool:
-        """Whether the player is known to have been disconnected, or has gained by seeming so."""
-        if self.extra_ms or (self.used_protection and not self.is_free):
+    def has_returned(self) -> bool:
+        """Whether the player was back in time after a disconnect."""
+        ending = self.ending
+        if not self.disconnects:
+            return False
+        if ending.how is How.PLAYER and (ending.decision is None or ending.is_before_decision):
             return True
-        return self.counted_disconnects > 0 and self.connection.shows_disconnect
+        # The report judges the policy, which had no part in a turn that was left to the engine.
+        return not ending.uncovered and self.timeline.facts.presence == Presence.CONNECTED
 
     @cached_property
     def connection(self) -> Connection:
         """The player's presence during the turn."""
-        return Connection(self, self.ending)
-
-    @property
-    def counted_disconnects(self) -> int:
-        """How often the service lost contact, if the player then stayed away or had to reconnect.
-
-        `facts.disconnects` also counts a gateway that merely fell silent.
-        """
-        facts = self.facts
-        is_counted = facts.presence == Presence.DISCONNECTED or facts.reconnects
-        return facts.disconnects if is_counted and not self.ending.uncovered else 0
+        return Connection(self.timeline, self.ending)
 
     # -- How much time did the player get?
 
     @cached_property
     def stops(self) -> Stops:
         """For how long the turn's clock was stopped before the decision, and why."""
-        if self.decision is None:
+        if self.timeline.decision is None:
             return Stops([], 0, 0, 0, 0, 0)
-        return measure_stops(self, self.decision)
+        return measure_stops(self.timeline, self.timeline.decision)
 
     @property
     def late_resumes(self) -> list[Event]:
         """The resumes that restarted the turn's clock well after the pause had ended."""
-        return select_late_resumes(self)
+        return select_late_resumes(self.timeline)
 
     @property
     def is_free(self) -> bool:
         """Whether a failure has made the turn cost the player nothing."""
-        return bool(self.facts.impairment) or self.is_outdated
+        return bool(self.timeline.facts.impairment) or self.is_outdated
 
     @property
     def used_protection(self) -> bool:
         """Whether the service charged or gave all-in protection, and the engine did not undo it."""
         ending = self.ending
-        if self.decision is None or ending.is_before_decision or ending.by in REPLACED:
+        if self.timeline.decision is None or ending.is_before_decision or ending.by in REPLACED:
             return False
-        return self.decision.action == Action.PROTECT
+        return self.timeline.decision.action == Action.PROTECT
 
     @property
     def had_grace_period(self) -> bool:
         """Whether the player got a grace period, and not just the minimum time to act."""
-        extra = self.extra_time
+        extra = self.timeline.extra_time
         return extra is not None and not extra.transition_id.endswith(_MINIMUM_TIME)
 
     @cached_property
     def tier_pot(self) -> str | None:
         """The sum of the pots that selected the length of the grace period, if any did."""
-        if not (self.opening and self.grace_period and self.grace_period.pot_basis):
+        if not (
+            self.timeline.opening
+            and self.timeline.grace_period
+            and self.timeline.grace_period.pot_basis
+        ):
             return None
-        pots = self.opening.payload.pots
-        if self.grace_period.pot_basis == "main":
+        pots = self.timeline.opening.payload.pots or []
+        if self.timeline.grace_period.pot_basis == "main":
             pots = pots[:1]
         if not pots:
             return None
@@ -247,13 +255,16 @@ class Story(Timeline, frozen=True, dict=True):
     def bank_use(self) -> BankUse | None:
         """The time bank that the service reported to the engine, if the turn's action stood."""
         ending = self.ending
-        if not ending.is_action or ending.is_shadow or ending.uncovered or self.replay:
+        if not ending.is_action or ending.is_shadow or ending.uncovered or self.timeline.replay:
             return None
         # Read only the closing's figure, because the closing may have refunded the decision's.
-        closing = next((entry for entry in self.transitions if entry.to == State.IDLE), None)
+        closing = next(
+            (entry for entry in self.timeline.transitions if entry.to == State.IDLE), None
+        )
         if closing is None or not closing.time_bank_used_ms:
             return None
-        bank = from_seconds(self.opening.payload.time_bank_seconds) if self.opening else None
+        opening = self.timeline.opening
+        bank = from_seconds(opening.payload.time_bank_seconds or 0) if opening else None
         return BankUse(closing.time_bank_used_ms * MILLISECOND, bank)
 
     @property
@@ -265,10 +276,10 @@ class Story(Timeline, frozen=True, dict=True):
         if ending.is_shadow or is_waived:
             return 0
         if ending.is_before_decision:
-            grants = (entry for entry in self.transitions if entry.to in GRACE_STATES)
+            grants = (entry for entry in self.timeline.transitions if entry.to in GRACE_STATES)
             if all(ending.precedes(entry.at) for entry in grants):
                 return 0
-        return self._subtract_unused(self.facts.extra_time_ms)
+        return self._subtract_unused(self.timeline.facts.extra_time_ms)
 
     @property
     def free_ms(self) -> int:
@@ -281,9 +292,9 @@ class Story(Timeline, frozen=True, dict=True):
         """
         if self.ending.is_shadow:
             return 0
-        free_ms = self.facts.free_time_ms
+        free_ms = self.timeline.facts.free_time_ms
         if self.is_outdated:
-            free_ms += self.facts.extra_time_ms
+            free_ms += self.timeline.facts.extra_time_ms
         return self._subtract_unused(free_ms)
 
     def _subtract_unused(self, total_ms: int) -> int:
@@ -291,8 +302,8 @@ class Story(Timeline, frozen=True, dict=True):
 
         The service counts up to its decision if the report of the closing is late.
         """
-        if self.decision and self.ending.is_before_decision:
-            unused = elapsed(self.ending.at, self.decision.deadline)
+        if self.timeline.decision and self.ending.is_before_decision:
+            unused = elapsed(self.ending.at, self.timeline.decision.deadline)
             return max(0, total_ms - unused // MILLISECOND)
         return total_ms
 
@@ -309,7 +320,7 @@ class Story(Timeline, frozen=True, dict=True):
         is_overruled = ending.has_other_card or (ending.is_action and ending.how is not How.APPLIED)
         if decision is None or is_overruled:
             return None
-        for event in self.events:
+        for event in self.timeline.events:
             if event.transition_id != CHOICE_NOT_COUNTED:
                 continue
             card = event.payload.card
@@ -327,10 +338,10 @@ class Story(Timeline, frozen=True, dict=True):
 
         Usually the backend has spelt the card differently in the choice and in the discard.
         """
-        decision = self.decision
-        if decision is None or decision.action != Action.DISCARD or self.omitted_entries:
+        decision = self.timeline.decision
+        if decision is None or decision.action != Action.DISCARD or self.timeline.omitted_entries:
             return None  # A later choice may be among the omitted entries.
-        events = (entry for entry in self.until_decision if isinstance(entry, Event))
+        events = (entry for entry in self.timeline.until_decision if isinstance(entry, Event))
         choices = [event for event in events if _is_choice_for_turn(event)]
         if not choices:
             return None
@@ -353,23 +364,6 @@ def _is_choice_for_turn(event: Event) -> bool:
     return is_accepted or event.code == RefusalCode.UNKNOWN_CARD
 
 
-def read_story(data: Json) -> Story:
-    """Return the story of a turn.
-
-    Args:
-        data: The `data` of the turn's audit record.
-
-    Raises:
-        ValueError: If the record is malformed. `LookupError` and `TypeError` mean the same.
-    """
-    story = read(mark_unknown_entries(data), Story)
-    if story.decision and story.recorded_facts is None:
-        raise ValueError("the turn has a decision, but no facts")
-    # These two can fail although every field has the right type, so do not leave them for later.
-    _ = story.ending, story.tier_pot
-    return story
-
-
 class PublishedDecision(NamedTuple):
     """A `decision.made` message, and its turn's story if the archive has that."""
 
@@ -384,7 +378,7 @@ class PublishedDecision(NamedTuple):
     @property
     def late_disconnect(self) -> LateDisconnect | None:
         """A disconnect that was reported only after the decision."""
-        if self.story and (reports := self.story.select(LateDisconnect)):
+        if self.story and (reports := self.story.timeline.select(LateDisconnect)):
             return self.story.connection.with_last_contact(reports[0])
         return None
 

@@ -16,7 +16,7 @@ import zstandard
 
 from actors.broker.topology import AUDIT, DECISIONS, MAX_MESSAGE_BYTES
 from actors.broker.transport import Message
-from actors.contract.audit import PolicyRecord, TurnData
+from actors.contract.audit import PolicyData, PolicyRecord
 from actors.timeline.recorder import AuditRecord
 from statecharts.messages.batches import load_all
 from statecharts.messages.outputs import SOURCE, TableTaken
@@ -72,7 +72,7 @@ def encode(records: Sequence[Mapping[str, Any]], policies: Mapping[str, Policy])
     return [Message("", AUDIT, compressed, "application/zstd", KIND)]
 
 
-def _drop_largest_entry(data: TurnData) -> TurnData:
+def _drop_largest_entry(data: Mapping[str, Any]) -> dict[str, Any]:
     """Return a copy of a timeline without its largest entry, but with the turn's start."""
     entries = list(data["entries"])
     largest = max(entries[1:], key=lambda entry: len(str(entry)))
@@ -105,13 +105,10 @@ def decompress(body: bytes) -> bytes:
 def _policy_record(policy: Policy) -> PolicyRecord:
     # Include the defaults, which a later version may change.
     text = _to_yaml(policy.model_dump_json())
-    return {
-        "specversion": "1.0",
-        "id": policy.digest,
-        "source": SOURCE,
-        "type": POLICY_TYPE,
-        "data": {"name": policy.name, "digest": policy.digest, "text": text},
-    }
+    data = PolicyData(name=policy.name, digest=policy.digest, text=text)
+    return PolicyRecord(
+        specversion="1.0", id=policy.digest, source=SOURCE, type=POLICY_TYPE, data=data
+    )
 
 
 @lru_cache

@@ -161,7 +161,7 @@ def _recorded_payload(event: Event, timeline: Timeline, cards: tuple[str, ...]) 
 
 def uncovered_entry(at: int, reason: str) -> JsonEntry:
     """Describe why a turn is left to the engine."""
-    return JsonEntry.of(audit.UncoveredEntry(kind="uncovered", at=to_rfc3339(at), reason=reason))
+    return JsonEntry.of(audit.Uncovered(at=to_rfc3339(at), reason=reason))
 
 
 def _effect_entries(effect: Change | TurnOutput, outcome: Outcome) -> Iterator[Entry]:
@@ -205,8 +205,7 @@ def _cut_off_entries(outcome: Outcome, timeline: Timeline) -> Iterator[JsonEntry
         return
     was_cut_off = old and old.is_cut_off and old.turn_id == new.turn_id
     if not was_cut_off:
-        entry = audit.CutOffEntry(
-            kind="cut_off",
+        entry = audit.CutOff(
             at=to_rfc3339(outcome.at),
             start=to_rfc3339(new.cut_off_at),
             stop_ms=outcome.context.cut_off_stop // MILLISECOND,
@@ -235,8 +234,7 @@ def past_outage_entries(outcome: Outcome, since: int, until: int | None) -> Iter
 
 def _outage_entry(at: int, start: int, end: int, until: int | None) -> JsonEntry:
     """Describe an outage from `start` to `end` that moved the deadline to `until`."""
-    entry = audit.OutageEntry(
-        kind="outage",
+    entry = audit.Outage(
         at=to_rfc3339(at),
         start=to_rfc3339(start),
         end=to_rfc3339(end),
@@ -255,8 +253,7 @@ def _output_entry(output: TurnOutput, outcome: Outcome, fired_at: int | None) ->
 
 
 def _advice_entry(advice: SeatAdvice) -> JsonEntry:
-    entry = audit.AdviceEntry(
-        kind="advice",
+    entry = audit.Advice(
         at=to_rfc3339(advice.at),
         advice=advice.advice,
         when=advice.when,
@@ -267,30 +264,19 @@ def _advice_entry(advice: SeatAdvice) -> JsonEntry:
 
 
 def _decision_entry(decision: DecisionMade, outcome: Outcome, fired_at: int) -> JsonEntry:
-    discard: audit.Discard = {}
-    if decision.card is not None:
-        discard["card"] = decision.card
-
-    allowances: audit.Allowances = {}
-    if decision.budget_left_ms is not None:
-        allowances["budget_left_ms"] = decision.budget_left_ms
-    if decision.protection_left is not None:
-        allowances["protection_left"] = decision.protection_left
-    if reason := find_protection_denial(outcome, decision):
-        allowances["protection_denied_for"] = reason
-
     is_published = decision.basis is Basis.PUBLISHED
-    entry: audit.DecisionEntry = {
-        "kind": "decision",
-        "action": decision.action.value,
-        **discard,
-        "rule": decision.rule.value,
-        "basis": decision.basis.value,
-        "clause": RATIONALES[decision.rule].source if is_published else ASSUMPTION,
-        "deadline": to_rfc3339(decision.at),
-        "processed_at": to_rfc3339(fired_at),
-        "late_ms": lateness_ms(decision.at, fired_at),
-        "connected": decision.connected,
-        **allowances,
-    }
+    entry = audit.Decision(
+        action=decision.action,
+        card=decision.card,
+        rule=decision.rule,
+        basis=decision.basis,
+        clause=RATIONALES[decision.rule].source if is_published else ASSUMPTION,
+        deadline=to_rfc3339(decision.at),
+        processed_at=to_rfc3339(fired_at),
+        late_ms=lateness_ms(decision.at, fired_at),
+        connected=decision.connected,
+        budget_left_ms=decision.budget_left_ms,
+        protection_left=decision.protection_left,
+        protection_denied_for=find_protection_denial(outcome, decision),
+    )
     return JsonEntry.of(entry)

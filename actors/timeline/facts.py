@@ -1,6 +1,8 @@
 """Work out a turn's `Facts`, from the seat and not from the timeline, which may omit entries."""
 
-from actors.contract.audit import Facts
+from msgspec.structs import replace
+
+from actors.contract.audit import NO_FACTS, Facts
 from actors.timeline.timeline import EventEntry, Timeline
 from statecharts.base.digests import digest64
 from statecharts.base.time import MILLISECOND, Reading, to_rfc3339
@@ -19,19 +21,6 @@ from statecharts.model.presence import (
 from statecharts.model.seat import Seat
 from statecharts.model.step import Step
 from statecharts.policies.rules import Action, Rule
-
-NO_FACTS = Facts(
-    presence=Presence.CONNECTED.value,
-    disconnects=0,
-    reconnects=0,
-    disconnected_at=None,
-    lost_to_gateway=False,
-    turn_time_ms=0,
-    elapsed_ms=0,
-    extra_time_ms=0,
-    free_time_ms=0,
-    impairment=None,
-)
 
 
 def find_facts(seat: Seat, used: Reading, stopped: int = 0, held: int = 0) -> Facts:
@@ -66,7 +55,7 @@ def find_facts(seat: Seat, used: Reading, stopped: int = 0, held: int = 0) -> Fa
     session = None
     if turn.disconnects:
         session = _find_loss(seat.sessions, seat.player, seat.presence())
-    facts = Facts(
+    return Facts(
         presence=seat.presence().value,
         disconnects=turn.disconnects,
         reconnects=turn.reconnects,
@@ -77,11 +66,9 @@ def find_facts(seat: Seat, used: Reading, stopped: int = 0, held: int = 0) -> Fa
         extra_time_ms=extra_time // MILLISECOND,
         free_time_ms=free_time // MILLISECOND,
         impairment=turn.impairment.value if turn.impairment else None,
+        held_ms=held // MILLISECOND if turn.holds else 0,
+        stopped_ms=stopped // MILLISECOND if turn.holds else 0,
     )
-    if turn.holds:
-        facts["held_ms"] = held // MILLISECOND
-        facts["stopped_ms"] = stopped // MILLISECOND
-    return facts
 
 
 def find_uncovered_facts(seat: Seat, timeline: Timeline) -> Facts:
@@ -101,11 +88,12 @@ def find_uncovered_facts(seat: Seat, timeline: Timeline) -> Facts:
     if presence is not Presence.CONNECTED:
         session = _find_loss(seat.sessions, player, presence)
 
-    facts = (timeline.facts or NO_FACTS).copy()
-    facts["presence"] = presence.value
-    facts["disconnected_at"] = to_rfc3339(session.since) if session else None
-    facts["lost_to_gateway"] = session is not None and _has_failed(session)
-    return facts
+    return replace(
+        timeline.facts or NO_FACTS,
+        presence=presence.value,
+        disconnected_at=to_rfc3339(session.since) if session else None,
+        lost_to_gateway=session is not None and _has_failed(session),
+    )
 
 
 def used_time(outcome: Outcome) -> tuple[Reading, int, int]:

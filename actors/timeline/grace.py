@@ -39,10 +39,10 @@ def follow_grace_period(timeline: Timeline, outcome: Outcome) -> Timeline:
             context.table,
         )
         if entitlements.is_owed_grace(step):
-            return replace(timeline, grace_period=dict(_describe(step)))
+            return replace(timeline, grace_period=_describe(step))
     elif period := timeline.grace_period:
-        moved_ms = period["moved_ms"] + _end_ms(turn) - _end_ms(before)
-        return replace(timeline, grace_period={**period, "moved_ms": moved_ms})
+        moved_ms = period.moved_ms + _end_ms(turn) - _end_ms(before)
+        return replace(timeline, grace_period=replace(period, moved_ms=moved_ms))
     return timeline
 
 
@@ -61,27 +61,29 @@ def _describe(step: Step) -> GracePeriod:
     # disconnected. If only a reconnect revealed the disconnect, it counts from the end of the turn.
     is_dated = not turn.impairment and step.seat.presence() is not Presence.CONNECTED
 
-    period = GracePeriod(
+    lower_limit = None
+    upper_limit = None
+    limited_by = None
+    if index and turn.stakes.big_blind and (previous := policy.grace[index - 1].bound):
+        size, is_in_previous = previous
+        lower_limit = PotLimit(big_blinds=size, inclusive=not is_in_previous)
+    if tier.bound:
+        size, is_inclusive = tier.bound
+        upper_limit = PotLimit(big_blinds=size, inclusive=is_inclusive)
+    if entitlements.is_grace_limited(step):
+        is_budget = entitlements.budget_left(step, turn) == allowed
+        limited_by = "budget" if is_budget else "consecutive_grace_seconds"
+    return GracePeriod(
         tier_ms=tier.duration(turn.turn_time) // MILLISECOND,
         turn_time_factor=tier.turn_time_factor,
         pot_basis=policy.grace_pot_basis if len(policy.grace) > 1 else None,
-        lower_limit=None,
-        upper_limit=None,
+        lower_limit=lower_limit,
+        upper_limit=upper_limit,
         from_disconnect=policy.grace_starts_at == "disconnect" and is_dated,
-        limited_by=None,
+        limited_by=limited_by,
         allowed_ms=allowed // MILLISECOND,
         moved_ms=_end_ms(turn) - end // MILLISECOND,
     )
-    if index and turn.stakes.big_blind and (previous := policy.grace[index - 1].bound):
-        size, is_in_previous = previous
-        period["lower_limit"] = PotLimit(big_blinds=size, inclusive=not is_in_previous)
-    if tier.bound:
-        size, is_inclusive = tier.bound
-        period["upper_limit"] = PotLimit(big_blinds=size, inclusive=is_inclusive)
-    if entitlements.is_grace_limited(step):
-        is_budget = entitlements.budget_left(step, turn) == allowed
-        period["limited_by"] = "budget" if is_budget else "consecutive_grace_seconds"
-    return period
 
 
 def _end_ms(turn: Turn) -> int:

@@ -5,6 +5,8 @@ Times are microseconds since the Unix epoch.
 
 from typing import Any, NamedTuple
 
+from msgspec import to_builtins
+
 from actors.contract.audit import HandEndData
 from statecharts.base.digests import digest128
 from statecharts.base.states import Trigger
@@ -35,7 +37,7 @@ class HandEnd(NamedTuple):
         """Return the CloudEvent, as JSON types."""
         data = HandEndData(table_id=self.table_id, hand_id=self.hand_id)
         id_ = digest128(HAND_END, self.table_id, self.at, self.hand_id)
-        return to_cloudevent(HAND_END, id_, self.at, self.table_id, dict(data))
+        return to_cloudevent(HAND_END, id_, self.at, self.table_id, to_builtins(data))
 
 
 def follow_hand(hand: DiscardHand | None, event: Event, date: int) -> DiscardHand | None:

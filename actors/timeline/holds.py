@@ -6,7 +6,7 @@ out the turn's events, so each hold has one entry, which the next postponement r
 
 from msgspec.structs import replace
 
-from actors.contract.audit import HoldEntry
+from actors.contract import audit
 from actors.timeline.timeline import Entry, JsonEntry, Timeline, optional_time
 from statecharts.base.time import to_rfc3339
 from statecharts.machine import Outcome
@@ -30,8 +30,7 @@ def record_holds(timeline: Timeline, outcome: Outcome) -> Timeline:
             continue
         if hold.start in known_starts:
             timeline = _without_last_hold(timeline)
-        entry = HoldEntry(
-            kind="hold",
+        entry = audit.Hold(
             at=to_rfc3339(outcome.at),
             cause=hold.cause.value,
             start=to_rfc3339(start),

@@ -6,15 +6,14 @@ of those timeouts gets its own audit record, which readers merge into the turn's
 never depend on this module. Times are microseconds since the Unix epoch.
 """
 
-from collections.abc import Iterable, Iterator
 from typing import Any, Final, NamedTuple
 
-from msgspec.structs import replace
+from msgspec import to_builtins
+from msgspec.structs import asdict, replace
 
 from actors.contract import audit
 from actors.contract.audit import Missed
 from actors.shard.published import user_of
-from actors.timeline.timeline import publisher_fields
 from statecharts.base.digests import digest64, digest128
 from statecharts.base.states import OPEN_STATES, Trigger
 from statecharts.base.time import SECOND, to_rfc3339
@@ -38,8 +37,6 @@ from statecharts.model.stored import Stored
 
 DISCONNECT_TYPE: Final = "seatwarden.turn.late_disconnect.v1"
 RECONNECT_TYPE: Final = "seatwarden.turn.late_reconnect.v1"
-BY_ENGINE = ("engine", "fallback")
-"""The values of `by` with which an engine reports its own timeout."""
 MAX_TIMEOUTS = 8
 """The number of timeouts remembered per seat."""
 RETENTION = 900 * SECOND
@@ -136,7 +133,7 @@ class LateReport(NamedTuple):
             type_, self.table_id, self.seat, timeout.turn_id, timeout.ended_at, is_in_time
         )
         subject = f"{self.table_id}/{self.seat}"
-        return to_cloudevent(type_, id_, self.at, subject, dict(self._data()))
+        return to_cloudevent(type_, id_, self.at, subject, to_builtins(self._data()))
 
     def _data(self) -> audit.LateDisconnectData | audit.LateReconnectData:
         turn = audit.TurnIdentity(
@@ -149,20 +146,20 @@ class LateReport(NamedTuple):
         )
         if self.missed is None:
             return audit.LateReconnectData(
-                **turn,
+                **asdict(turn),
                 trigger=self.trigger,
                 gateway=self.gateway,
                 reconnected_at=to_rfc3339(self.date),
-                **publisher_fields(self.user),
+                user=self.user,
             )
         return audit.LateDisconnectData(
-            **turn,
+            **asdict(turn),
             trigger=self.trigger,
             gateway=self.gateway,
             disconnected_at=to_rfc3339(self.date),
             missed=self.missed,
             by_operator=self.by_operator,
-            **publisher_fields(self.user),
+            user=self.user,
         )
 
 
@@ -284,115 +281,3 @@ def _find_opened(outcome: Outcome, event: Event) -> Session | None:
     if any((item.id, item.player) == key and item.is_live for item in outcome.before.sessions):
         return None
     return next((item for item in outcome.seat.sessions if (item.id, item.player) == key), None)
-
-
-def merge(turn: audit.TimelineRecord, reports: Iterable[audit.LateRecord]) -> audit.TimelineRecord:
-    """Return a turn's record with its late disconnect and its late reconnect as further entries.
-
-    Anyone with the archiver's database role could forge a report, so a report's effect is limited:
-
-    - It adds only its own entry, and changes nothing else in the record.
-    - It is added only to a turn that timed out.
-    - A disconnect is added only if the player appeared connected at the timeout.
-    """
-    data = turn["data"].copy()
-    own = [report for report in reports if _identify(report["data"]) == _identify(data)]
-    late = sorted(_select_entries(data, own), key=lambda entry: entry["at"])
-    data["entries"] = [*data["entries"], *late]
-    return {**turn, "data": data}
-
-
-def _identify(turn: audit.TurnIdentity) -> tuple[object, ...]:
-    # The player is left out, because their id may have been erased from only one of two records.
-    return turn["table_id"], turn["seat"], turn["hand_id"], turn["turn_id"], turn["started_at"]
-
-
-def _select_entries(
-    data: audit.TurnData, reports: list[audit.LateRecord]
-) -> Iterator[audit.LateDisconnectEntry | audit.LateReconnectEntry]:
-    """Yield the entries for at most one late disconnect and one late reconnect.
-
-    The disconnect is the first that was reported. The reconnect is the first that happened no later
-    than the turn's deadline or, if there is no such reconnect, the first that was reported.
-
-    A reconnect that arrived before the turn closed is usually in the timeline already, as an event.
-    If it is there, it gets no second entry. The exception is a player who appeared connected both
-    at the timeout and in the turn's facts, because the event alone would then not show that the
-    player had been away.
-    """
-    timeout = _find_recorded_timeout(data)
-    if timeout is None:
-        return
-    timed_out_at, is_connected = timeout
-
-    disconnects = [report for report in reports if report["type"] == DISCONNECT_TYPE]
-    if disconnects and is_connected:
-        yield disconnect_entry(disconnects[0])
-
-    reconnects = [reconnect_entry(item) for item in reports if item["type"] == RECONNECT_TYPE]
-    if reconnects:
-        in_time = (entry for entry in reconnects if entry["reconnected_at"] <= timed_out_at)
-        reconnect = next(in_time, reconnects[0])
-        stayed_connected = is_connected and _ends_connected(data)
-        if stayed_connected or not _shows_reconnect(data, reconnect):
-            yield reconnect
-
-
-def _find_recorded_timeout(data: audit.TurnData) -> tuple[str, bool] | None:
-    """Return when a turn timed out, and whether the player appeared connected then.
-
-    The timeout is the service's decision or else the engine's own. Return None if there is neither.
-    """
-    for entry in data["entries"]:
-        if entry["kind"] == "decision":
-            return entry["deadline"], "connected_timeout" in data
-
-    events = (entry for entry in data["entries"] if entry["kind"] == "event")
-    for event in events:
-        if event.get("payload", {}).get("by") in BY_ENGINE and event["verdict"] == "applied":
-            return event["effective_time"], _ends_connected(data)
-    return None
-
-
-def _ends_connected(data: audit.TurnData) -> bool:
-    facts = data["facts"]
-    return facts is not None and facts["presence"] == Presence.CONNECTED
-
-
-def _shows_reconnect(data: audit.TurnData, reconnect: audit.LateReconnectEntry) -> bool:
-    # Compare the date too, because all the events in a batch have the same arrival time.
-    return any(
-        entry["kind"] == "event"
-        and entry["type"] == Trigger.PLAYER_CONNECTED
-        and entry["arrival"] == reconnect["at"]
-        and entry["effective_time"] == reconnect["reconnected_at"]
-        for entry in data["entries"]
-    )
-
-
-def disconnect_entry(report: audit.LateDisconnectRecord) -> audit.LateDisconnectEntry:
-    """Return a late disconnect as an entry of its turn's timeline."""
-    data = report["data"]
-    return {
-        "kind": "late_disconnect",
-        "at": report["time"],
-        "trigger": data["trigger"],
-        "gateway": data["gateway"],
-        "disconnected_at": data["disconnected_at"],
-        "missed": data["missed"],
-        "by_operator": data["by_operator"],
-        **publisher_fields(data.get("user")),
-    }
-
-
-def reconnect_entry(report: audit.LateReconnectRecord) -> audit.LateReconnectEntry:
-    """Return a late reconnect as an entry of its turn's timeline."""
-    data = report["data"]
-    return {
-        "kind": "late_reconnect",
-        "at": report["time"],
-        "trigger": data.get("trigger", Trigger.PLAYER_CONNECTED.value),
-        "gateway": data["gateway"],
-        "reconnected_at": data["reconnected_at"],
-        **publisher_fields(data.get("user")),
-    }

@@ -17,7 +17,6 @@ from typing import Any
 from msgspec.structs import replace
 
 from actors.contract import audit
-from actors.timeline.facts import NO_FACTS
 from actors.timeline.timeline import EventEntry, JsonEntry, Timeline, TransitionEntry, optional_time
 from statecharts.admission import Admission
 from statecharts.base.digests import checksum32, digest64
@@ -91,9 +90,9 @@ def follow_ending(timeline: Timeline) -> LastTurn:
     if link := timeline.replay_of:
         # Another crash may have interrupted the replay. Keep the action that was lost at first.
         last = replace(last, engine=None)
-        if link.get("by"):
-            ended_at = from_rfc3339(link["ended_at"])
-            last = replace(last, by=link["by"], action=link["action"], ended_at=ended_at)
+        if link.by and link.ended_at:
+            ended_at = from_rfc3339(link.ended_at)
+            last = replace(last, by=link.by, action=link.action, ended_at=ended_at)
     return last
 
 
@@ -174,7 +173,7 @@ def mark_replay(timeline: Timeline, last: LastTurn | None, *, is_refused: bool =
         ended_at=optional_time(last.ended_at),
     )
     if last.is_final and not is_refused:
-        return replace(timeline, replay_of=dict(link))
+        return replace(timeline, replay_of=link)
     start = _find_start(timeline)
     if not start or last.situation != _hash_situation(timeline):
         return timeline
@@ -182,8 +181,8 @@ def mark_replay(timeline: Timeline, last: LastTurn | None, *, is_refused: bool =
     # then tell a new turn from a replay. Any other action would have changed the amounts or cards.
     has_bet = any(is_name_of(last.action or "", name) for name in ("bet", "raise", Action.FOLD))
     if start.get("street") or timeline.cards or has_bet or Decimal(start.get("to_call", 0)):
-        return replace(timeline, replay_of=dict(link))
-    return replace(timeline, follows=dict(link))
+        return replace(timeline, replay_of=link)
+    return replace(timeline, follows=link)
 
 
 def rebuild_record(last: LastTurn | None, later: Timeline) -> Iterator[Timeline]:
@@ -225,7 +224,7 @@ def rebuild_record(last: LastTurn | None, later: Timeline) -> Iterator[Timeline]
         policy=kept.policy,
         entries=(acted, closing),
         omitted=kept.entry_count,
-        facts={**NO_FACTS, "turn_time_ms": kept.turn_time_ms, "elapsed_ms": kept.elapsed_ms},
+        facts=replace(audit.NO_FACTS, turn_time_ms=kept.turn_time_ms, elapsed_ms=kept.elapsed_ms),
         at=kept.arrival,
     )
 

@@ -17,10 +17,10 @@ import math
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from msgspec import convert
+from msgspec import convert, to_builtins
 from msgspec.structs import replace
 
-from actors.contract.audit import ComparisonData, ComparisonResult
+from actors.contract.audit import ComparisonData, ComparisonResult, PolicyVersion
 from actors.timeline.timeline import optional_time
 from statecharts import machine
 from statecharts.base.digests import digest128
@@ -96,33 +96,32 @@ class Comparison(NamedTuple):
             TYPE, seat.table_id, seat.number, self.turn.turn_id, shadow.closed_at, shadow.revision
         )
         time = max(shadow.timed_out_at or shadow.closed_at, self.turn.date)
-        return to_cloudevent(TYPE, id_, time, f"{seat.table_id}/{seat.number}", dict(self._data()))
+        subject = f"{seat.table_id}/{seat.number}"
+        return to_cloudevent(TYPE, id_, time, subject, to_builtins(self._data()))
 
     def _data(self) -> ComparisonData:
         turn, shadow, finding = self
         waited_until = finding.returned_at or finding.deadline or 0
-        data: ComparisonData = {
-            "table_id": shadow.seat.table_id,
-            "seat": shadow.seat.number,
-            "hand_id": turn.hand_id,
-            "turn_id": turn.turn_id,
-            "player_id": turn.player_id,
-            "started_at": to_rfc3339(turn.clock.started),
-            "policy": {"name": turn.policy.name, "digest": turn.policy.digest},
-            "revision": shadow.revision,
-            "engine_action": shadow.engine_action,
-            "result": finding.result.value,
-            "returned": finding.returned_at is not None,
-            "disconnected_at": optional_time(finding.disconnected_at),
-            "returned_at": optional_time(finding.returned_at),
-            "pot_big_blinds": in_big_blinds(turn.stakes.pot, turn.stakes.big_blind),
-            "wait_ms": max(0, waited_until - shadow.closed_at) // MILLISECOND,
-        }
-        if finding.action and finding.rule and finding.deadline is not None:
-            data["action"] = finding.action
-            data["rule"] = finding.rule
-            data["deadline"] = to_rfc3339(finding.deadline)
-        return data
+        return ComparisonData(
+            table_id=shadow.seat.table_id,
+            seat=shadow.seat.number,
+            hand_id=turn.hand_id,
+            turn_id=turn.turn_id,
+            player_id=turn.player_id,
+            started_at=to_rfc3339(turn.clock.started),
+            policy=PolicyVersion(name=turn.policy.name, digest=turn.policy.digest),
+            revision=shadow.revision,
+            engine_action=shadow.engine_action,
+            result=finding.result.value,
+            returned=finding.returned_at is not None,
+            disconnected_at=optional_time(finding.disconnected_at),
+            returned_at=optional_time(finding.returned_at),
+            pot_big_blinds=in_big_blinds(turn.stakes.pot, turn.stakes.big_blind),
+            wait_ms=max(0, waited_until - shadow.closed_at) // MILLISECOND,
+            action=finding.action,
+            rule=finding.rule,
+            deadline=optional_time(finding.deadline) if finding.action else None,
+        )
 
 
 def is_engine_timeout(outcome: Outcome) -> bool:

@@ -13,7 +13,7 @@ when the engine closes the turn. The second record may only add to the first, wh
 from collections.abc import Mapping
 from typing import Any, cast
 
-from msgspec import ValidationError, convert
+from msgspec import ValidationError, convert, to_builtins
 from msgspec.structs import replace
 
 from actors.contract import audit
@@ -87,7 +87,7 @@ class EventEntry(_Entry, frozen=True):
     presence: Presence | None
     """For a connection event, the player's presence afterwards."""
     payload: Mapping[str, Any]
-    """An `audit.EventPayload`.
+    """An `audit.Payload`.
 
     It is not declared as one, because a restore would then drop the fields of a later release.
     """
@@ -121,33 +121,25 @@ class EventEntry(_Entry, frozen=True):
             payload=payload,
         )
 
-    def as_json(self) -> audit.EventEntry:
-        """Return the entry as JSON types."""
-        refusal: audit.Refusal = {}
-        if self.code is not None:
-            refusal["code"] = self.code
-
-        presence: audit.PresenceAfter = {}
-        if self.presence is not None:
-            presence["connected"] = self.presence is Presence.CONNECTED
-            presence["presence"] = self.presence.value
-
-        return {
-            "kind": "event",
-            "type": self.name,
-            "id": self.id,
-            "source": self.source,
-            **publisher_fields(self.user),
-            "time": optional_time(self.timestamp),
-            "arrival": to_rfc3339(self.arrival),
-            "effective_time": to_rfc3339(self.effective_time),
-            "verdict": self.verdict,
-            "transition_id": self.transition,
-            "reason": self.reason or _REASONS.get(self.transition or ""),
-            **refusal,
-            **presence,
-            "payload": cast("audit.EventPayload", self.payload),
-        }
+    def publish(self) -> audit.Event:
+        """Return the entry as it appears in the audit record."""
+        presence = self.presence
+        return audit.Event(
+            type=self.name,
+            id=self.id,
+            source=self.source,
+            user=self.user,
+            time=optional_time(self.timestamp),
+            at=to_rfc3339(self.arrival),
+            effective_time=to_rfc3339(self.effective_time),
+            verdict=self.verdict,
+            transition_id=self.transition,
+            reason=self.reason or _REASONS.get(self.transition or ""),
+            code=self.code,
+            connected=None if presence is None else presence is Presence.CONNECTED,
+            presence=presence,
+            payload=cast("audit.Payload", self.payload),
+        )
 
 
 class TransitionEntry(_Entry, frozen=True):
@@ -164,29 +156,25 @@ class TransitionEntry(_Entry, frozen=True):
     budget_left_ms: int | None = None
     time_bank_used_ms: int | None = None
 
-    def as_json(self) -> audit.TransitionEntry:
-        """Return the entry as JSON types."""
-        entry: audit.TransitionEntry = {
-            "kind": "transition",
-            "at": to_rfc3339(self.at),
-            "from": str(self.source),
-            "to": str(self.target),
-            "trigger": str(self.trigger),
-            "until": optional_time(self.until),
-            "transition_id": self.transition,
-            "reason": _REASONS.get(self.transition),
-            "citation": _CITATIONS.get(self.transition),
-            "connected": self.presence is Presence.CONNECTED,
-            "presence": self.presence.value,
-        }
-        if self.budget_left_ms is not None:
-            entry["budget_left_ms"] = self.budget_left_ms
-        if self.time_bank_used_ms is not None:
-            entry["time_bank_used_ms"] = self.time_bank_used_ms
-        if self.processed_at is not None:
-            entry["processed_at"] = to_rfc3339(self.processed_at)
-            entry["late_ms"] = lateness_ms(self.at, self.processed_at)
-        return entry
+    def publish(self) -> audit.Transition:
+        """Return the entry as it appears in the audit record."""
+        processed_at = self.processed_at
+        return audit.Transition(
+            at=to_rfc3339(self.at),
+            source=self.source,
+            to=self.target,
+            trigger=self.trigger,
+            until=optional_time(self.until),
+            transition_id=self.transition,
+            reason=_REASONS.get(self.transition),
+            citation=_CITATIONS.get(self.transition),
+            connected=self.presence is Presence.CONNECTED,
+            presence=self.presence,
+            budget_left_ms=self.budget_left_ms,
+            time_bank_used_ms=self.time_bank_used_ms,
+            processed_at=optional_time(processed_at),
+            late_ms=None if processed_at is None else lateness_ms(self.at, processed_at),
+        )
 
 
 class JsonEntry(_Entry, frozen=True):
@@ -198,12 +186,11 @@ class JsonEntry(_Entry, frozen=True):
     @classmethod
     def of(cls, entry: audit.Entry) -> JsonEntry:
         """Return the stored form of an entry."""
-        fields = dict(entry)
-        del fields["kind"]
-        return cls(entry["kind"], fields)
+        fields = to_builtins(entry)
+        return cls(fields.pop("kind"), fields)
 
-    def as_json(self) -> audit.Entry:
-        """Return the entry as JSON types."""
+    def publish(self) -> audit.Entry:
+        """Return the entry as JSON types, which are encoded just as its struct would be."""
         return cast("audit.Entry", {"kind": self.kind, **self.fields})
 
 
@@ -223,15 +210,14 @@ class SessionSummary(Stored, frozen=True):
     """A `SessionStatus` value."""
     user: str | None = None
 
-    def as_json(self) -> audit.Session:
-        """Return the session as JSON types."""
-        status = SessionStatus(self.status).name.lower()
-        return {
-            "session": session_digest(self.id),
-            "status": cast("audit.SessionStatusName", status),
-            "since": to_rfc3339(self.since),
-            **publisher_fields(self.user),
-        }
+    def publish(self) -> audit.Session:
+        """Return the session as it appears in the audit record."""
+        return audit.Session(
+            digest=session_digest(self.id),
+            status=SessionStatus(self.status).name.lower(),
+            since=to_rfc3339(self.since),
+            user=self.user,
+        )
 
 
 class Timeline(Stored, frozen=True):
@@ -249,21 +235,16 @@ class Timeline(Stored, frozen=True):
     entries: tuple[Entry, ...] = ()
     omitted: int = 0
     """The number of entries dropped to stay within `MAX_ENTRIES`."""
-    connected_timeout: dict[str, Any] | None = None
-    """An `audit.ConnectedTimeout`, if the player counted as connected when their time ran out."""
+    connected_timeout: audit.ConnectedTimeout | None = None
     facts: audit.Facts | None = None
     at: int = 0
     """When the turn was decided, abandoned or closed. 0 until then."""
-    grace_period: dict[str, Any] | None = None
-    """An `audit.GracePeriod`, once the player has got one."""
+    grace_period: audit.GracePeriod | None = None
     cards: tuple[str, ...] = ()
     """The cards of a discard, against which choices are checked. They are never in the record."""
-    replaced_policy: dict[str, Any] | None = None
-    """An `audit.ReplacedPolicy`, if the turn runs under its `if_uncovered` policy."""
-    replay_of: dict[str, Any] | None = None
-    """An `audit.EarlierTurn`, if the turn is played in its place (see `replays`)."""
-    follows: dict[str, Any] | None = None
-    """An `audit.EarlierTurn`, if it is unknown whether the turn is played in its place."""
+    replaced_policy: audit.ReplacedPolicy | None = None
+    replay_of: audit.EarlierTurn | None = None
+    follows: audit.EarlierTurn | None = None
 
     @property
     def id(self) -> str:
@@ -285,7 +266,7 @@ class Timeline(Stored, frozen=True):
         # transition that it caused.
         candidates = list(range(PROTECTED_ENTRIES, len(entries) - 2))
         if self.facts:
-            late_change = _find_late_change(entries, self.facts["presence"])
+            late_change = _find_late_change(entries, self.facts.presence)
             if late_change in candidates:
                 candidates.remove(late_change)
         leave = _find_final_leave(entries, self.player_id)
@@ -297,38 +278,32 @@ class Timeline(Stored, frozen=True):
     def as_json(self) -> dict[str, Any]:
         """Return the CloudEvent, as JSON types."""
         name, digest = self.policy
-        entries = [entry.as_json() for entry in self.entries]
+        turn = audit.TurnData(
+            table_id=self.table_id,
+            seat=self.seat,
+            hand_id=self.hand_id,
+            turn_id=self.turn_id,
+            player_id=self.player_id,
+            started_at=to_rfc3339(self.started_at),
+            policy=audit.PolicyVersion(name=name, digest=digest),
+            sessions=[session.publish() for session in self.sessions],
+            entries=[entry.publish() for entry in self.entries],
+            omitted_entries=self.omitted,
+            recorded_facts=self.facts,
+            connected_timeout=self.connected_timeout,
+            grace_period=self.grace_period,
+            replaced_policy=self.replaced_policy,
+            replay_of=self.replay_of,
+            follows=self.follows,
+        )
+        data = to_builtins(turn)
         if digest != CITED_DIGEST:
-            for entry in entries:
+            for entry in data["entries"]:
                 _remove_citation(entry)
-
-        data: audit.TurnData = {
-            "table_id": self.table_id,
-            "seat": self.seat,
-            "hand_id": self.hand_id,
-            "turn_id": self.turn_id,
-            "player_id": self.player_id,
-            "started_at": to_rfc3339(self.started_at),
-            "policy": {"name": name, "digest": digest},
-            "sessions": [session.as_json() for session in self.sessions],
-            "entries": entries,
-            "omitted_entries": self.omitted,
-            "facts": self.facts,
-        }
-        if self.connected_timeout is not None:
-            data["connected_timeout"] = cast("audit.ConnectedTimeout", self.connected_timeout)
-        if self.grace_period is not None:
-            data["grace_period"] = cast("audit.GracePeriod", self.grace_period)
-        if self.replaced_policy is not None:
-            data["replaced_policy"] = cast("audit.ReplacedPolicy", self.replaced_policy)
-        if self.replay_of is not None:
-            data["replay_of"] = cast("audit.EarlierTurn", self.replay_of)
-        if self.follows is not None:
-            data["follows"] = cast("audit.EarlierTurn", self.follows)
-        return to_cloudevent(TYPE, self.id, self.at, f"{self.table_id}/{self.seat}", dict(data))
+        return to_cloudevent(TYPE, self.id, self.at, f"{self.table_id}/{self.seat}", data)
 
 
-def _remove_citation(entry: audit.Entry) -> None:
+def _remove_citation(entry: dict[str, Any]) -> None:
     """Clear a clause number, which is valid only for the policy with the digest `CITED_DIGEST`."""
     if entry["kind"] == "decision":
         entry["clause"] = None
@@ -402,12 +377,6 @@ def load(data: object) -> Timeline | None:
         return None
 
 
-def entry_count(record: audit.TimelineRecord) -> int:
-    """Return the number of entries in a record, including omitted ones."""
-    data = record["data"]
-    return len(data["entries"]) + int(data["omitted_entries"])
-
-
 def lateness_ms(due: int, processed_at: int) -> int:
     """Return how many milliseconds late a timer fired."""
     return max(0, processed_at - due) // MILLISECOND
@@ -416,10 +385,3 @@ def lateness_ms(due: int, processed_at: int) -> int:
 def optional_time(time: int | None) -> str | None:
     """Return a time in RFC 3339 format, or None if there is none."""
     return None if time is None else to_rfc3339(time)
-
-
-def publisher_fields(user: str | None) -> audit.Publisher:
-    """Return the field that names a broker user, or no field if the user is unknown."""
-    if user is None:
-        return {}
-    return {"user": user}

@@ -25,9 +25,9 @@ def remember_timeout(recording: SeatRecording, outcome: Outcome) -> None:
     if recording.timeline is not None and timeout.is_connected:
         sessions = summarize_sessions(outcome.before, recording.users, timeout.player_id)
         fields = audit.ConnectedTimeout(
-            at=to_rfc3339(timeout.ended_at), sessions=[session.as_json() for session in sessions]
+            at=to_rfc3339(timeout.ended_at), sessions=[session.publish() for session in sessions]
         )
-        recording.timeline = replace(recording.timeline, connected_timeout=dict(fields))
+        recording.timeline = replace(recording.timeline, connected_timeout=fields)
 
 
 def remember_engine_timeout(
@@ -61,7 +61,7 @@ def remember_engine_timeout(
         player_id=timeline.player_id,
         started_at=timeline.started_at,
         ended_at=outcome.date,
-        is_connected=timeline.facts["presence"] == Presence.CONNECTED,
+        is_connected=timeline.facts.presence == Presence.CONNECTED,
         decided_at=outcome.date,
         lost_at=lost.since if lost else 0,
     )

@@ -15,9 +15,9 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from actors.contract.audit import ALREADY_PAUSED, LEFT_TO_ENGINE, LOST, REFUSED
+from actors.contract.audit import ALREADY_PAUSED, BY_ENGINE, LEFT_TO_ENGINE, LOST, REFUSED
 from actors.shard.result import Abandonment, Refusal
-from actors.timeline import late_reports, replays
+from actors.timeline import replays
 from actors.timeline.entries import event_entry, past_outage_entries, refusal_entry, uncovered_entry
 from actors.timeline.facts import find_facts, find_uncovered_facts
 from actors.timeline.recording import SeatRecording, summarize_sessions
@@ -67,7 +67,7 @@ def follow(recording: SeatRecording, event: Event, outcome: Outcome) -> Iterator
 
     entry = event_entry(event, outcome, timeline)
     if event.name in PRESENCE_TRIGGERS:
-        entry = replace(entry, presence=Presence(facts["presence"]))
+        entry = replace(entry, presence=Presence(facts.presence))
     elif _is_left_to_engine(event, timeline):
         # Replace the seat's verdict. The seat does not have this turn, so it has judged the event
         # as if the turn were closed or had not started.
@@ -85,7 +85,7 @@ def follow(recording: SeatRecording, event: Event, outcome: Outcome) -> Iterator
     # one. Only such a report shows that the turn was played without the service.
     if timeline.policy == NO_POLICY and closing not in {Admission.ACTED, Admission.CANCELLED}:
         return
-    remember_engine_timeout(recording, timeline, outcome, late_reports.BY_ENGINE)
+    remember_engine_timeout(recording, timeline, outcome, BY_ENGINE)
     since = max(timeline.started_at, timeline.at)
     outages = past_outage_entries(outcome, since, until=None)
     entry = replace(entry, verdict="applied", transition=closing.id)

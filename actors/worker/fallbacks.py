@@ -5,9 +5,10 @@ may repeat any report. So a report counts only if it is the first for its turn, 
 should have decided that turn (`was_owed_decision`).
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any
 
-from actors.contract.audit import NOT_COVERED, Entry
+from actors.contract.audit import NOT_COVERED
 from actors.shard.result import Result
 from actors.shard.shard import Shard
 from actors.timeline.recorder import AuditRecord
@@ -80,7 +81,7 @@ class FallbackMonitor:
             return is_new_to_seat
         if not is_new_to_seat and _may_be_retry(timeline):
             return False
-        entries = [entry.as_json() for entry in timeline.entries]
+        entries = timeline.as_json()["data"]["entries"]
         return was_owed_decision(entries, self._shard.policies)
 
 
@@ -94,7 +95,7 @@ def _may_be_retry(timeline: Timeline) -> bool:
     return isinstance(start, EventEntry) and start.code not in (None, RefusalCode.TURN_ID_REUSED)
 
 
-def was_owed_decision(entries: Sequence[Entry], policies: Policies | None) -> bool:
+def was_owed_decision(entries: Sequence[Mapping[str, Any]], policies: Policies | None) -> bool:
     """Return True unless a turn is known to be a shadow turn, or not covered by its policy.
 
     Args:

@@ -21,6 +21,7 @@ from actors.archive.export import Format, export
 from actors.archive.records import VerificationError, notice_id, read_content, to_record
 from actors.archive.schema import Kind, players, records, state, unreadable
 from actors.archive.verification import Head, verify
+from actors.contract.audit import UnreadableRecord
 from actors.timeline import audit_messages
 from statecharts.base.time import SECOND, to_rfc3339
 from tests.support.archiver import BY, new_archive
@@ -46,7 +47,7 @@ def turn(time: int, player: str = "bob", **changes: object) -> chain.Record:
 def set_aside(archive: Archive, content: bytes, time: int = NOW) -> str:
     """Store unreadable content as the archiver does, and return its id."""
     body = {"reason": "test", "offset": 0}
-    id_ = notice_id(Kind.UNREADABLE, body, content)
+    id_ = notice_id(Kind.UNREADABLE, UnreadableRecord(**body), content)
     with archive.write() as db:
         chain.append(db, [{"id": id_, "kind": "unreadable", "time": time, "body": body}])
         db.execute(unreadable.insert().values(id=id_, content=content))
@@ -122,8 +123,8 @@ def test_an_edit_to_any_column_is_named(archive: Archive) -> None:
         1,
     )
     for seq in (3, 6):
-        rehashed = chain.record_hash(rows(archive)[seq] | {"rule": "x"})
-        assert failure(archive, edit(seq, rule="x", hash=rehashed)) == ("record_invalid", seq)
+        rehashed = chain.record_hash(rows(archive)[seq] | {"ended_by": "x"})
+        assert failure(archive, edit(seq, ended_by="x", hash=rehashed)) == ("record_invalid", seq)
         other = {name: rows(archive)[4][name] for name in records.c.keys()[2:-2]}
         body = zlib.decompress(other["body"]).replace(b'"r50"', f'"r{seq}"'.encode())
         other |= {"id": f"r{seq}", "body": zlib.compress(body)}
@@ -240,7 +241,7 @@ def test_a_full_check_detects_tampering_on_either_side_of_the_head(
     assert check(delete(min(stored))) == ("record_missing", min(stored))
     assert check(delete(last)) == ("tail_truncated", last)
 
-    for forgery in ({"rule": "x"}, {"body": b"x"}, {"body": zlib.compress(b"{}")}):
+    for forgery in ({"ended_by": "x"}, {"body": b"x"}, {"body": zlib.compress(b"{}")}):
         edits = rechain(stored, 7, **forgery)
         if is_before_head:
             assert check(edits[0]) == ("record_altered", 7)
@@ -275,7 +276,7 @@ def test_each_body_is_checked_once_and_no_head_passes_an_invalid_one(
     monkeypatch.setattr(verification, "read_content", spy)
     with archive.read() as db:
         saved = verify(db, saved, full=True)
-    assert [row["seq"] for (row,), _ in spy.call_args_list] == [7, 8]
+    assert [row["seq"] for (row, *_), _ in spy.call_args_list] == [7, 8]
 
     spoiled = turn(72)  # Its columns are right, but it cannot be shown.
     spoiled["body"]["data"]["sessions"] = [1]

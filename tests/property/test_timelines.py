@@ -7,7 +7,6 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actors.explain.formatting import format_turn
 from actors.shard.snapshots import Key
 from actors.timeline.recording import SeatRecording
 from actors.timeline.timeline import MAX_ENTRIES, Timeline
@@ -20,6 +19,7 @@ from tests.property.harness import END_OF_TIME, POLICIES, START, apply_event
 from tests.property.model import ModelEvent
 from tests.property.strategies import SEAT_EVENTS
 from tests.support.recorded import RecordedShard
+from tests.support.stories import format_turn
 
 Step = tuple[str, dict[str, Any], int, int]
 

@@ -8,8 +8,6 @@ from unittest.mock import patch
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actors.archive.turns import combine
-from actors.explain.story import read_story
 from actors.shard.snapshots import ShardSnapshot
 from actors.timeline import audit_messages, timeline
 from actors.timeline.hands import HandEnd
@@ -22,6 +20,7 @@ from tests.property.model import ModelEvent
 from tests.property.strategies import KEY_VALUES, SEAT_EVENTS, policy_configs
 from tests.support.audit import find_retold_turns, group_timelines
 from tests.support.recorded import RecordedShard
+from tests.support.stories import combine, read_story
 
 Step = tuple[str, dict[str, Any], int, int]
 OTHER_STEPS = st.tuples(
@@ -73,7 +72,9 @@ def test_later_records_only_add(
     assert find_retold_turns(events) == []
     for group in group_timelines(events):
         combined = combine(group)["data"]
-        longest = max(group, key=timeline.entry_count)["data"]
+        longest = max(
+            group, key=lambda item: len(item["data"]["entries"]) + item["data"]["omitted_entries"]
+        )["data"]
         assert read_story(combined).ending == read_story(longest).ending
         if not longest["omitted_entries"]:
             assert combined == longest

@@ -12,7 +12,6 @@ from typing import Any, NamedTuple
 
 from hypothesis import currently_in_test_context, note
 
-from actors.explain.story import read_story
 from actors.timeline.timeline import Timeline
 from statecharts.base.states import Impairment
 from statecharts.base.time import MILLISECOND
@@ -22,6 +21,7 @@ from statecharts.policies.policy import CUT_OFF_STOP, Policies, Policy
 from tests.property.harness import POLICIES, START, apply_event
 from tests.property.model import ModelEvent
 from tests.support.recorded import RecordedShard
+from tests.support.stories import read_story
 
 TURN_TIME = 20_000
 BEGINNING = -30_000

@@ -16,8 +16,8 @@ from actors.archive.schema import Kind
 from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.broker.topology import shared_topology
 from actors.broker.transport import Connection, Message
-from actors.explain.story import read_story
 from actors.timeline import audit_messages
+from tests.support.stories import read_story
 from tests.support.timelines import ShardDriver
 
 

@@ -8,7 +8,7 @@ from typing import Any
 
 from rich.console import Console
 
-from actors.cli.explain import print_turns
+from tests.support.stories import print_turns
 
 ROOT = Path(__file__).parents[2]
 ORDINARY = Path(__file__).with_name("ordinary_turn.json")

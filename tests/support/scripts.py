@@ -5,6 +5,8 @@ That is ticks that are late, outages, and expectations about charges and audit r
 
 from typing import Any, Self
 
+from msgspec import to_builtins
+
 from actors.policy.scenarios import START, encode_event
 from actors.policy.simulate import END_OF_TIME
 from actors.timeline.timeline import Timeline
@@ -93,4 +95,4 @@ class Script:
         self.send(1000, "hand.ended")
         timeline = next(item for item in self.shard.records if isinstance(item, Timeline))
         assert timeline.facts is not None
-        return dict(timeline.facts)
+        return to_builtins(timeline.facts)

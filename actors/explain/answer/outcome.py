@@ -5,6 +5,9 @@ from collections.abc import Iterator, Mapping
 from actors.contract.audit import (
     NOT_COVERED,
     ComparisonResult,
+    Decision,
+    EarlierTurn,
+    Event,
 )
 from actors.explain.ending import NOTABLE_DELAY, Ending, How
 from actors.explain.phrases import (
@@ -13,12 +16,7 @@ from actors.explain.phrases import (
     format_applied,
     format_late_arrival,
 )
-from actors.explain.record import (
-    Decision,
-    Event,
-    Link,
-    elapsed,
-)
+from actors.explain.record import elapsed
 from actors.explain.story import Story
 from statecharts.base.formatting import format_duration, format_time_of_day
 from statecharts.base.states import Trigger
@@ -74,7 +72,7 @@ _GRACE_RULES = (Rule.GRACE_EXPIRED, Rule.CHECK_AFTER_GRACE)
 
 def describe_replay(story: Story) -> Iterator[str]:
     """If a turn did not stand, state how the turn ended when it was played again."""
-    replay = story.replay
+    replay = story.timeline.replay
     if replay is None:
         return
     action = f" ({replay.action})" if replay.action else ""
@@ -93,11 +91,11 @@ def describe_replay(story: Story) -> Iterator[str]:
 
 def describe_earlier_turn(story: Story) -> Iterator[str]:
     """Describe the turn in whose place this one was played, or may have been."""
-    if link := story.replay_of:
+    if link := story.timeline.replay_of:
         yield f"This turn was played in place of turn {link.turn_id}, which did not stand."
         if link.by == How.PLAYER:
             yield f"The player had acted{_format_action(link)}, but the engine lost that action."
-    elif link := story.follows:
+    elif link := story.timeline.follows:
         yield f"Another engine had started the player's previous turn, {link.turn_id}."
         if link.by:
             who = "The player" if link.by == How.PLAYER else "The engine"
@@ -105,7 +103,7 @@ def describe_earlier_turn(story: Story) -> Iterator[str]:
         yield "The amounts are the same, and it is not known whether this turn repeats that one."
 
 
-def _format_action(link: Link) -> str:
+def _format_action(link: EarlierTurn) -> str:
     action = f" ({link.action})" if link.action else ""
     return f"{action} at {format_time_of_day(link.ended_at or '')}"
 
@@ -122,7 +120,7 @@ def describe_ending(story: Story) -> Iterator[str]:
     card = _format_card(decision)
     deadline = format_time_of_day(decision.deadline)
     reason = _format_reason(story, decision)
-    if ending.how is How.APPLIED and not story.replay:
+    if ending.how is How.APPLIED and not story.timeline.replay:
         yield from _describe_applied(ending, decision, reason)
     elif ending.is_shadow:
         yield _describe_closing(ending)
@@ -220,7 +218,7 @@ def describe_unreported_card(ending: Ending) -> Iterator[str]:
 
 def describe_reused_ids(story: Story) -> Iterator[str]:
     """Name the other turns that have this turn's ids."""
-    for start in story.same_ids:
+    for start in story.timeline.same_ids or ():
         yield f"Another turn with the same ids started at {start}."
 
 
@@ -241,7 +239,7 @@ def _format_reason(story: Story, decision: Decision) -> str:
 
 
 def _format_absence(story: Story) -> str:
-    if story.connection.is_leave_at(story.facts.disconnected_at):
+    if story.connection.is_leave_at(story.timeline.facts.disconnected_at):
         return "away from the table"
     return "disconnected"
 
@@ -282,10 +280,10 @@ def _describe_uncovered(ending: Ending) -> str:
 
 def describe_replaced_policy(story: Story) -> Iterator[str]:
     """State why the turn did not run under the policy that the engine asked for."""
-    if replaced := story.replaced_policy:
+    if replaced := story.timeline.replaced_policy:
         subject = COVERAGE_SUBJECTS.get(replaced.reason, "turn")
         yield (
-            f"The turn ran under {story.policy.name}, because {replaced.name} does not"
+            f"The turn ran under {story.timeline.policy.name}, because {replaced.name} does not"
             f" cover this {subject}."
         )
 
@@ -300,7 +298,7 @@ def describe_adjustments(story: Story) -> Iterator[str]:
         if event.payload.seconds:
             action += f" by {event.payload.seconds:g} s"
         action += f" at {format_time_of_day(event.effective_time)}"
-        if story.is_foreign(event):
+        if story.timeline.is_foreign(event):
             source = event.source
             yield f"Another process ({source}) {action}, which the engine may not have seen."
         else:
@@ -312,7 +310,7 @@ def describe_comparison(story: Story) -> Iterator[str]:
 
     Here "cut off" means that the engine's timer ended the turn early. No gateway has failed.
     """
-    comparison = story.comparison
+    comparison = story.timeline.comparison
     if not comparison or comparison.result != ComparisonResult.CUT_OFF:
         return
     yield "The engine's timer cut the player off: the policy would have given them more time."
@@ -369,7 +367,7 @@ def _describe_delay(story: Story, decision: Decision) -> Iterator[str]:
     deadline = format_time_of_day(decision.deadline)
     yield f"The service's deadline was {deadline}, and the engine acted {wait} after it."
 
-    later_events = [entry for entry in story.after_decision if isinstance(entry, Event)]
+    later_events = [entry for entry in story.timeline.after_decision if isinstance(entry, Event)]
     for trigger, name in _MISSED_EVENTS.items():
         if any(event.type == trigger for event in later_events):
             yield f"The engine reported {name}, which arrived after the decision."

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace
 
+from actors.contract.audit import Decision, Event, LateDisconnect, Session
 from actors.explain.connection import UNOBSERVED
 from actors.explain.ending import NOTABLE_DELAY, Ending, How
 from actors.explain.phrases import (
@@ -12,13 +13,7 @@ from actors.explain.phrases import (
     format_late_arrival,
     session_name,
 )
-from actors.explain.record import (
-    Decision,
-    Event,
-    LateDisconnect,
-    Session,
-    elapsed,
-)
+from actors.explain.record import elapsed
 from actors.explain.story import Story
 from statecharts.base.formatting import format_duration, format_time_of_day
 from statecharts.base.states import Trigger
@@ -33,14 +28,14 @@ _SKEW_TOLERANCE = 100 * MILLISECOND
 
 def describe_presence_at_deadline(story: Story) -> Iterator[str]:
     """Describe the presence on which the service based its decision."""
-    facts = story.facts
+    facts = story.timeline.facts
     if facts.presence == Presence.CONNECTED:
         yield from _describe_connected(story)
     else:
         yield _describe_absence(story)
-        if story.connected_timeout and story.connection.is_leave_at(facts.disconnected_at):
+        if story.timeline.connected_timeout and story.connection.is_leave_at(facts.disconnected_at):
             yield "The service learned of that too late to give them extra time."
-        elif story.connected_timeout:
+        elif story.timeline.connected_timeout:
             yield "They still counted as connected when the turn ended, and got no extra time."
     if facts.disconnects > 1:
         yield f"The service lost contact with the player {facts.disconnects} times in this turn."
@@ -50,7 +45,7 @@ def describe_interruptions(story: Story) -> Iterator[str]:
     """Describe each absence from which the player returned, in a turn left to the engine."""
     for since, until, by_operator in story.connection.interruptions:
         loss = "Contact with the player was interrupted"
-        if since > story.start:
+        if since > story.timeline.start:
             loss += f" after {format_time_of_day(since)}"
         if by_operator:
             loss += " because their gateway fell silent or stopped"
@@ -88,9 +83,9 @@ def describe_uncertain_disconnect(story: Story) -> Iterator[str]:
 def _describe_connected(story: Story) -> Iterator[str]:
     """Describe a player who was connected at the decision."""
     last = story.connection.last_return
-    if last is None or story.omitted_entries:  # The latest return may have been omitted.
+    if last is None or story.timeline.omitted_entries:  # The latest return may have been omitted.
         yield "The player counted as connected at the deadline."
-        if timeout := story.connected_timeout:
+        if timeout := story.timeline.connected_timeout:
             yield from _describe_other_sessions(story, timeout.sessions)
     elif last.type == Trigger.GATEWAY_HEARTBEAT:
         yield f"Gateway {last.source} resumed its heartbeats at {_format_arrival(last)}."
@@ -111,7 +106,7 @@ def _format_arrival(event: Event) -> str:
 
 def _describe_absence(story: Story) -> str:
     """State since when a player was not connected, and how late that was reported."""
-    facts = story.facts
+    facts = story.timeline.facts
     date = facts.disconnected_at
     if date is None:
         return "The engine reported the player as disconnected when the turn started."
@@ -120,8 +115,8 @@ def _describe_absence(story: Story) -> str:
     # Write "before the turn" only if the date is at least one ping interval before the turn's
     # start. A socket that closes 0.1 s after the start may have answered its last ping 0.9 s before
     # the start.
-    is_before_turn = elapsed(date, story.start) >= PING_INTERVAL
-    note = ", before the turn" if is_before_turn and not story.is_start_lost else ""
+    is_before_turn = elapsed(date, story.timeline.start) >= PING_INTERVAL
+    note = ", before the turn" if is_before_turn and not story.timeline.is_start_lost else ""
     if facts.presence != Presence.DISCONNECTED:
         return (
             f"From the player's gateway, the service read no heartbeats after {time}{note}, so it"
@@ -163,11 +158,11 @@ def describe_unobserved(story: Story) -> Iterator[str]:
             yield f"It is not known whether the player was connected {interval}."
 
 
-def _describe_other_sessions(story: Story, sessions: tuple[Session, ...]) -> Iterator[str]:
+def _describe_other_sessions(story: Story, sessions: list[Session]) -> Iterator[str]:
     """Name the sessions that kept the player connected after another one closed."""
     # If a gateway reports a session's connect again, the session's `since` moves to that time. So
     # prefer the session as it was when the turn started.
-    initial = {item.digest: item for item in story.sessions if item.status == "live"}
+    initial = {item.digest: item for item in story.timeline.sessions if item.status == "live"}
     live = [initial.get(item.digest, item) for item in sessions if item.status == "live"]
     closed = [session for session in sessions if session.status == "dead"]
     latest = max(closed, key=lambda session: session.since, default=None)
@@ -197,7 +192,7 @@ _LATE_CHANGES: Mapping[str | None, str] = {
 
 def describe_late_disconnects(story: Story) -> Iterator[str]:
     """Describe each disconnect that was reported too late, and name its gateway."""
-    for late in story.select(LateDisconnect):
+    for late in story.timeline.select(LateDisconnect):
         yield f"The player {describe_late_disconnect(story.connection.with_last_contact(late))}."
         report = "report" if late.is_leave else f"disconnect ({late.trigger})"
         yield f"The late {report} came from gateway {late.gateway}."
@@ -209,7 +204,7 @@ def describe_late_change(
     """Describe a change of presence that was reported too late to affect the decision."""
     late = story.connection.late_change
     if late is None:
-        if story.facts.presence == Presence.DISCONNECTED:
+        if story.timeline.facts.presence == Presence.DISCONNECTED:
             yield "No later reconnect is recorded for this turn."
     elif late.is_return or not has_late_disconnect:
         change = _LATE_CHANGES.get(late.trigger, "A disconnect")
@@ -225,7 +220,7 @@ def describe_backlog(story: Story) -> Iterator[str]:
     """Explain why an action counted although the worker took it from the queue late."""
     ending = story.ending
     # Drop the last item, which belongs to the transition that closed the turn.
-    deadlines = story.deadlines[:-1]
+    deadlines = story.timeline.deadlines[:-1]
     if ending.how is not How.PLAYER or not deadlines:
         return
     deadline = deadlines[-1]

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from actors.contract.audit import CutOff, Decision, GracePeriod, Hold, Outage
 from actors.explain.phrases import (
     FAULTS,
     describe_hold,
@@ -9,14 +10,7 @@ from actors.explain.phrases import (
     describe_stop,
     format_interval,
 )
-from actors.explain.record import (
-    CutOff,
-    Decision,
-    GracePeriod,
-    Hold,
-    Outage,
-    elapsed,
-)
+from actors.explain.record import elapsed
 from actors.explain.story import Story
 from statecharts.base.formatting import format_duration, format_time_of_day, pluralize
 from statecharts.base.time import MILLISECOND
@@ -24,11 +18,11 @@ from statecharts.base.time import MILLISECOND
 
 def describe_wait(story: Story, decision: Decision) -> Iterator[str]:
     """Explain the gap between the end of a connected player's turn and the decision."""
-    timeout = story.connected_timeout
+    timeout = story.timeline.connected_timeout
     if timeout and elapsed(timeout.at, decision.deadline) > 0 and not story.is_outdated:
         # Measure the wait on the turn's clock. The difference between the two times of day would
         # include any pause or outage.
-        facts = story.facts
+        facts = story.timeline.facts
         wait = (facts.elapsed_ms - facts.turn_time_ms) * MILLISECOND
         yield (
             f"The turn ended at {format_time_of_day(timeout.at)}, and the service waited"
@@ -38,25 +32,25 @@ def describe_wait(story: Story, decision: Decision) -> Iterator[str]:
 
 def describe_postponements(story: Story) -> Iterator[str]:
     """Describe what moved the deadline, other than a grace period or an outage."""
-    start = story.start
-    if start != story.started_at and not story.ending.precedes(story.started_at):
+    start = story.timeline.start
+    if start != story.timeline.started_at and not story.ending.precedes(story.timeline.started_at):
         yield (
             f"The turn started at {format_time_of_day(start)}, but was reported so late that its"
-            f" clock started at {format_time_of_day(story.started_at)}."
+            f" clock started at {format_time_of_day(story.timeline.started_at)}."
         )
 
-    extra = story.extra_time
+    extra = story.timeline.extra_time
     if extra and not story.had_grace_period and extra.until:
         until = format_time_of_day(extra.until)
         yield f"A reconnect shortly before the turn ended gave the player until {until} to act."
 
     yield from _describe_holds(story)
-    for entry in story.select(CutOff):
-        if story.facts.held_ms:
+    for entry in story.timeline.select(CutOff):
+        if story.timeline.facts.held_ms:
             yield f"The player was cut off at {format_time_of_day(entry.start)}."
         elif not story.ending.precedes(entry.at):
             yield f"The player was cut off, so the turn's clock stopped {describe_stop(entry)}."
-    if story.was_paused:
+    if story.timeline.was_paused:
         yield "The table was paused during the turn, which stopped its clock."
     for resume in story.late_resumes:
         time = format_time_of_day(resume.effective_time)
@@ -65,10 +59,10 @@ def describe_postponements(story: Story) -> Iterator[str]:
 
 
 def _describe_holds(story: Story) -> Iterator[str]:
-    facts = story.facts
+    facts = story.timeline.facts
     if not facts.held_ms:
         return
-    for hold in story.select(Hold):
+    for hold in story.timeline.select(Hold):
         yield f"The turn was held: {describe_hold(hold)}."
     held = format_duration(facts.held_ms * MILLISECOND)
     text = f"That stopped the turn's clock for {held}, including any time to reconnect"
@@ -79,8 +73,8 @@ def _describe_holds(story: Story) -> Iterator[str]:
 
 def describe_grace_period(story: Story) -> Iterator[str]:
     """State why the grace period had its length, if it started before the turn closed."""
-    period = story.grace_period
-    extra = story.extra_time
+    period = story.timeline.grace_period
+    extra = story.timeline.extra_time
     if period is None or extra is None or story.ending.precedes(extra.at):
         return
 
@@ -130,7 +124,7 @@ def _format_tier(story: Story, period: GracePeriod) -> str:
 def describe_outages(story: Story) -> Iterator[str]:
     """Describe the outages in a turn, and their new deadlines if those applied at the table."""
     ending = story.ending
-    for entry in story.select(Outage):
+    for entry in story.timeline.select(Outage):
         if ending.is_engine_timed or ending.precedes(entry.at) or entry.until is None:
             is_clock_step = entry.end <= entry.start
             began_in_turn = not ending.at or entry.start < ending.at
@@ -144,7 +138,7 @@ def describe_outages(story: Story) -> Iterator[str]:
 
 def describe_impairment(story: Story) -> Iterator[str]:
     """State that a failure on the operator's side impaired the turn, and so made it free."""
-    facts = story.facts
+    facts = story.timeline.facts
     if facts.impairment and not story.ending.is_engine_timed:
         cause = FAULTS.get(facts.impairment, facts.impairment)
         if story.is_precaution:
@@ -178,5 +172,5 @@ def describe_extra_time(story: Story) -> Iterator[str]:
         return
     # The figure includes the buffer, so mention it. Otherwise 18 s of extra time would seem to
     # contradict a grace period of 15 s.
-    note = "Including the buffer" if story.had_buffer else "In all"
+    note = "Including the buffer" if story.timeline.had_buffer else "In all"
     yield f"{note}, the player used {format_duration(extra)} of extra time."

@@ -3,9 +3,9 @@
 from typing import Any
 
 from actors.policy import parse, with_default
-from actors.timeline.late_reports import merge
 from tests.support import timelines
 from tests.support.recorded import RecordedShard
+from tests.support.stories import merge
 
 CUSTOM_POLICY = """\
 name: night

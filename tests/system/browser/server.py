@@ -20,10 +20,11 @@ from actors.console.diagrams import get_diagram
 from actors.console.errors import ApiError
 from actors.console.freshness import Problem
 from actors.console.security import Authenticator
-from actors.console.turns import NO_RECORD, describe_record, summarize_record
+from actors.console.turns import NO_RECORD
 from actors.console.views import Json
 from actors.policy import load_bundled
 from actors.worker.health import serve_app
+from tests.support.stories import describe_record, summarize_record
 from tests.system.browser import samples
 
 SCENARIO = "policy: adda52\nscenarios:\n  - name: example\n    events: []\n    decisions: []\n"

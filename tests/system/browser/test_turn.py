@@ -6,9 +6,9 @@ from typing import Literal
 import pytest
 from playwright.async_api import expect
 
-from actors.console.turns import describe_record
 from tests.support import timelines
 from tests.support.console.records import CUSTOM_POLICY, record_turn
+from tests.support.stories import describe_record
 from tests.system.browser import samples
 from tests.system.browser.samples import COVERAGE
 from tests.system.browser.server import StubServer

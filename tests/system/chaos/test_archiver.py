@@ -9,7 +9,7 @@ from contextlib import AsyncExitStack, closing, contextmanager
 import pytest
 import sqlalchemy as sa
 
-from actors.archive.chain import decompress, load_bodies
+from actors.archive.chain import decompress
 from actors.archive.database import Archive
 from actors.archive.schema import records
 from actors.broker.rabbitmq import RabbitTransport
@@ -19,6 +19,7 @@ from tests.conftest import Broker
 from tests.support.archiver import archiver_process, simulated_records, wait_for_record
 from tests.support.cli import invoke
 from tests.support.postgres import Postgres
+from tests.support.stories import load_bodies
 from tests.support.timelines import START
 from tests.support.workload import MixedWorkload
 

@@ -16,7 +16,7 @@ import pytest
 import sqlalchemy as sa
 
 import seatwarden_client as sw
-from actors.archive.chain import decompress, load_bodies
+from actors.archive.chain import decompress
 from actors.archive.database import Archive
 from actors.archive.schema import Kind, records
 from actors.broker.node import Installation
@@ -28,6 +28,7 @@ from tests.support.archiver import archiver_process
 from tests.support.cli import invoke
 from tests.support.clients import betting_turn, watch
 from tests.support.service import Service
+from tests.support.stories import load_bodies
 from tests.system.chaos.hosts import Network, deploy_cluster, require_namespaces
 from tests.system.chaos.plans import POLICY
 

@@ -7,9 +7,10 @@ from typing import Any
 
 import pytest
 import sqlalchemy as sa
+from msgspec import to_builtins
 
 from actors.archive.archiver import Archiver
-from actors.archive.chain import decompress, load_bodies
+from actors.archive.chain import decompress
 from actors.archive.database import Archive, ArchiveError
 from actors.archive.queries import coverage
 from actors.archive.schema import records, unreadable
@@ -19,9 +20,11 @@ from actors.broker.transport import Message, Queue, Topology
 from actors.timeline import audit_messages, late_reports
 from actors.timeline.gaps import Gap, GapReason
 from statecharts.base.time import SECOND, to_rfc3339
+from statecharts.messages.outputs import to_cloudevent
 from tests.support.broker import FaultyBroker
 from tests.support.clock import VirtualClock
 from tests.support.postgres import Postgres
+from tests.support.stories import load_bodies
 
 
 def report(number: int, **changes: Any) -> dict[str, Any]:
@@ -30,7 +33,7 @@ def report(number: int, **changes: Any) -> dict[str, Any]:
     data: dict[str, Any] = dict.fromkeys(names, "x")
     data |= {"started_at": time, "disconnected_at": time}
     fields = {**data, "seat": 1, "missed": "grace", "by_operator": False, **changes}
-    return {"id": str(number), "type": late_reports.DISCONNECT_TYPE, "time": time, "data": fields}
+    return to_cloudevent(late_reports.DISCONNECT_TYPE, str(number), number * SECOND, None, fields)
 
 
 async def until(condition: Callable[[], object]) -> None:
@@ -141,7 +144,7 @@ async def test_a_workers_gap_is_a_gap_in_the_coverage(setup: Setup) -> None:
     await setup.connection.publish(*audit_messages.encode([gap.as_json()], {}))
     await setup.catch_up()
     with setup.archive.read() as db:
-        assert coverage(db).gaps == [gap.data()]
+        assert to_builtins(coverage(db).gaps) == [gap.data()]
     assert setup.metric("gaps") == 1  # Otherwise its alert would fire at the next restart.
 
 

@@ -9,7 +9,7 @@ import sqlalchemy as sa
 from actors.archive import retention, stories
 from actors.archive.archiver import Archiver
 from actors.archive.database import Archive, ArchiveError
-from actors.archive.queries import TurnFilter, find_losses, find_turns
+from actors.archive.queries import TurnFilter
 from actors.archive.report import build_report
 from actors.archive.schema import records
 from actors.archive.verification import verify
@@ -20,6 +20,7 @@ from tests.support.archiver import BY, wait_for_record
 from tests.support.audit import archived, publish
 from tests.support.cli import invoke
 from tests.support.service import TIMEOUT_SECONDS
+from tests.support.stories import find_losses, find_turns
 from tests.support.timelines import START, TURN, TimedEvent, play
 from tests.unit.archive.test_upgrades import restore
 

@@ -9,11 +9,12 @@ import sqlalchemy as sa
 from alembic.autogenerate import compare_metadata
 from alembic.migration import MigrationContext
 
-from actors.archive.chain import GENESIS, append, decompress, load_bodies, record_hash
+from actors.archive.chain import GENESIS, append, decompress, record_hash
 from actors.archive.database import Archive, ArchiveError
 from actors.archive.schema import metadata, records
 from actors.cli.settings import load_settings
 from tests.support.archiver import new_archive
+from tests.support.stories import load_bodies
 
 
 def test_migrations_produce_the_schema(archive_url: str) -> None:

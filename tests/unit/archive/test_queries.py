@@ -19,7 +19,6 @@ from actors.archive.queries import (
     find_decided_turns,
     find_decisions,
     find_moved_deadlines,
-    find_turns,
 )
 from actors.archive.report import build_report
 from actors.cli import local_archive, reading
@@ -32,7 +31,7 @@ from statecharts.messages.outputs import DecisionMade
 from statecharts.policies.policy import Policy
 from tests.support.audit import archived, audit_with
 from tests.support.cli import invoke
-from tests.support.stories import derive_columns, explain_outcome, write_reply
+from tests.support.stories import derive_columns, explain_outcome, find_turns, write_reply
 from tests.support.timelines import (
     DECISION_APPLIED,
     FOLDED,
@@ -426,7 +425,7 @@ def test_not_found_states_the_period_and_gaps(tmp_path: Path) -> None:
         since, until, [gap], *_ = coverage(db)
     result = call("--hand", "h1", "--archive", str(path))
     assert result.exit_code == 1
-    for value in ("hand h1", to_rfc3339(since or 0), to_rfc3339(until or 0), gap["reason"]):
+    for value in ("hand h1", to_rfc3339(since or 0), to_rfc3339(until or 0), gap.reason):
         assert value in result.stderr
 
 

@@ -12,12 +12,12 @@ import yaml
 
 from actors.archive import chain, retention
 from actors.archive.database import Archive
-from actors.archive.queries import Coverage, TurnFilter, find_decisions, find_turns, policy_text
+from actors.archive.queries import Coverage, TurnFilter, find_decisions, policy_text
 from actors.archive.records import VerificationError, to_record
 from actors.archive.report import build_report
 from actors.archive.schema import stories
 from actors.archive.verification import verify
-from actors.explain.story import read_story
+from actors.contract.audit import GapData
 from actors.policy import load_bundled
 from actors.timeline import audit_messages
 from actors.timeline.timeline import MAX_ENTRIES
@@ -27,6 +27,7 @@ from statecharts.policies.policy import Policy
 from tests.support.archiver import BY
 from tests.support.audit import archived
 from tests.support.cli import invoke
+from tests.support.stories import find_turns, read_story
 from tests.support.timelines import (
     DECISION_APPLIED,
     FOLDED,
@@ -138,7 +139,7 @@ def test_another_action_is_an_addition_only_once(archive_url: str, by: str, acti
 
 def test_a_later_record_cannot_reword_or_move_a_turn(tmp_path: Path) -> None:
     reworded = edit_entry(CLOSED, is_decision, player_message="You acted in time.")
-    store(path := tmp_path / "a.db", DECIDED, {**reworded, "time": "2030-01-01T00:00:00Z"})
+    store(path := tmp_path / "a.db", DECIDED, {**reworded, "time": "2030-01-01T00:00:00.000000Z"})
     assert look_up(path, until=START + 60 * SECOND) == [CLOSED["data"]]
 
 
@@ -161,7 +162,7 @@ def test_another_decision_does_not_borrow_the_ending_of_a_fold(tmp_path: Path) -
 def test_a_late_disconnect_has_the_fields_that_readers_need(field: str) -> None:
     *_, report = records_of(play(*LATE))
     del report["data"][field]
-    with pytest.raises(KeyError):
+    with pytest.raises(ValueError, match=field):
         to_record(report)
 
 
@@ -180,7 +181,7 @@ def test_a_changed_story_fails_even_a_check_from_a_saved_head(archive_url: str, 
 
 
 def test_a_gap_cannot_write_to_the_terminal() -> None:
-    gap: Any = {"since": None, "until": "", "reason": "\x1b[2J\nFolded"}
+    gap = GapData(since=None, until="", reason="\x1b[2J\nFolded")
     assert Coverage(None, None, [gap], 0, None).describe().isprintable()
 
 
@@ -246,7 +247,7 @@ def test_a_timeline_lost_after_the_decision_is_continued(tmp_path: Path, order: 
     driver = ShardDriver().send(*FOLDED[:3]).advance_to(49)
     driver.shard.fail_over(Record(driver.shard.snapshot()))  # without the recordings
     events = records_of(driver.send(*FOLDED[3:]))
-    assert read_story(driver.records[-1]["data"]).decision is None
+    assert read_story(driver.records[-1]["data"]).timeline.decision is None
     store(path := tmp_path / "a.db", *events[::order])
     [turn] = look_up(path)
     assert len(turn["entries"]) == len(ENTRIES)

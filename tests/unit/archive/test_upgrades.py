@@ -3,6 +3,7 @@
 `python -m tests.unit.archive.test_upgrades VERSION` records a release. See CONTRIBUTING.md first.
 """
 
+import json
 import sqlite3
 import subprocess
 import sys
@@ -21,14 +22,15 @@ import yaml
 from packaging.version import Version
 
 from actors import policy as policies
-from actors.archive import retention
+from actors.archive import retention, schema, stories
 from actors.archive.database import Archive
-from actors.archive.queries import TurnFilter, find_losses
+from actors.archive.queries import TurnFilter
 from actors.archive.records import _find_digest, to_record
 from actors.archive.report import build_report
 from actors.archive.schema import Kind, records
 from actors.broker.topology import AUDIT
 from actors.broker.transport import Message
+from actors.explain.story import Story
 from actors.timeline import audit_messages
 from actors.timeline.gaps import Gap, GapReason
 from actors.timeline.hands import HandEnd
@@ -40,6 +42,7 @@ from tests.support.audit import archived
 from tests.support.cli import invoke
 from tests.support.postgres import Postgres, find_postgres
 from tests.support.recorded import RecordedShard
+from tests.support.stories import find_losses
 from tests.support.timelines import (
     DECISION_APPLIED,
     DISCARD,
@@ -175,6 +178,9 @@ def _checks(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> 
 @pytest.mark.parametrize("release", RELEASES)
 def test_archive_is_valid_after_an_upgrade(release: str, archive_url: str) -> None:
     restore(release, archive_url)
+    head = invoke("archive", "verify", SEATWARDEN_ARCHIVE_URL=archive_url).stdout.strip()
+    dump = (ARCHIVES / sa.make_url(archive_url).drivername / f"{release}.sql").read_text("utf-8")
+    assert head.partition(":")[2] in dump.lower()
     for command in (
         "archive verify --full",
         "archive report --since 2026-03-01T00:00:00Z",
@@ -184,6 +190,22 @@ def test_archive_is_valid_after_an_upgrade(release: str, archive_url: str) -> No
         result = invoke(*command.split(), SEATWARDEN_ARCHIVE_URL=archive_url)
         assert result.exit_code == 0, result.output
         assert "Skipped" not in result.output
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_no_stored_record_depends_on_a_definition(release, archive_url, monkeypatch):
+    monkeypatch.setattr(Story, "extra_ms", 1234)
+    monkeypatch.setattr(Story, "disconnects", 7)
+    restore(release, archive_url)
+    with Archive(archive_url, writable=True) as archive, archive.write() as db:
+        db.execute(schema.stories.delete())  # A release that changes a definition does this.
+        stories.fill(db)
+    for command in ("archive verify --full", "explain --player p9", "archive export --kind turn"):
+        result = invoke(*command.split(), SEATWARDEN_ARCHIVE_URL=archive_url)
+        assert result.exit_code == 0, result.output
+        assert "Skipped" not in result.output
+    rows = [json.loads(line) for line in result.stdout.splitlines()]
+    assert {(row["extra_ms"], row["disconnects"]) for row in rows} == {(1234, 7)}
 
 
 def test_old_turns_count_after_the_migration(archive_url: str) -> None:

@@ -5,7 +5,6 @@ from urllib.parse import urlencode
 
 import pytest
 
-from actors.console.turns import UNSUPPORTED_RECORD, describe_record
 from actors.explain.phrases import TOO_LATE
 from statecharts import guards
 from statecharts.chart import TRANSITIONS
@@ -14,7 +13,7 @@ from statecharts.notation import Guard
 from tests.support import timelines
 from tests.support.console.client import Client
 from tests.support.console.records import CUSTOM_POLICY, record_turn
-from tests.support.stories import explain_sentences
+from tests.support.stories import describe_record, explain_sentences
 from tests.support.telemetry import counts
 from tests.support.timelines import entries_of
 from tests.support.workers import WorkerHarness
@@ -128,13 +127,6 @@ def test_record_description() -> None:
     assert "I.ii.B" in description["rule_source"]
     [session] = description["record"]["sessions"]
     assert (description["session_ids"][session["session"]], session["status"]) == ("s-31", "live")
-
-
-def test_unsupported_record_is_returned_without_an_explanation() -> None:
-    data = record_turn(*timelines.FOLDED)
-    del data["facts"]
-    description = describe_record(data)
-    assert (description["record"], description["explanation"]) == (data, [UNSUPPORTED_RECORD])
 
 
 async def test_late_disconnect_is_shown_and_counted(

@@ -6,22 +6,20 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from io import BytesIO
 from pathlib import Path
-from typing import Any, get_args
+from typing import Any
 
 import pytest
 
 from actors.archive import retention
 from actors.archive.export import Format, export
-from actors.archive.queries import TurnFilter, find_turns
+from actors.archive.queries import TurnFilter
 from actors.archive.records import to_record
 from actors.archive.schema import Kind
 from actors.contract import audit
-from actors.explain.formatting import format_turn
 from actors.policy import scenarios, simulate
 from actors.timeline import audit_messages
 from actors.timeline.gaps import Gap, GapReason
 from statecharts.messages.payloads import EVENT_TYPES
-from statecharts.model.presence import SessionStatus
 from tests.support import holds
 from tests.support.archiver import BY, new_archive
 from tests.support.audit import archived, audit_records
@@ -29,6 +27,7 @@ from tests.support.cli import invoke
 from tests.support.readme import ROOT
 from tests.support.recorded import RecordedShard
 from tests.support.schemas import load_schema, message_validator, strict_validator
+from tests.support.stories import find_turns, format_turn
 from tests.support.timelines import (
     DECISION_APPLIED,
     DISCARD,
@@ -162,16 +161,15 @@ def test_every_kind_of_entry_matches_the_schema(archive_path: Path) -> None:
 
     entries = load_schema("turn.timeline")["properties"]["data"]["properties"]["entries"]
     declared = {entry["properties"]["kind"]["const"] for entry in entries["items"]["anyOf"]}
-    assert {entry["kind"] for turn in turns for entry in turn["data"]["entries"]} == declared
+    assert {entry["kind"] for turn in turns for entry in turn["data"]["entries"]} == declared - {
+        "unknown"
+    }
     assert any("comparison" in turn["data"] for turn in turns)
 
 
-def test_types_declare_every_recorded_field_and_session_status() -> None:
+def test_payload_declares_every_recorded_field() -> None:
     recorded = {name for event_type in EVENT_TYPES.values() for name in event_type.audit_fields}
-    assert set(audit.EventPayload.__annotations__) == {*recorded, "card"}
-    assert set(get_args(audit.SessionStatusName)) == {
-        status.name.lower() for status in SessionStatus
-    }
+    assert set(audit.Payload.__struct_fields__) == {*recorded, "card"}
 
 
 def test_inherited_fields_have_descriptions() -> None:

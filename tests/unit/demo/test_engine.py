@@ -128,8 +128,8 @@ def test_default_seed_shows_the_published_policy() -> None:
 
 def test_examples_are_turns_of_the_run(default_run: RunRecorder) -> None:
     folded, returned = find_examples(default_run.events, POLICIES)
-    assert default_run.decisions[folded.turn["turn_id"]]["rule"] == Rule.GRACE_EXPIRED
-    assert returned.turn["turn_id"] not in default_run.decisions
+    assert default_run.decisions[folded.turn.timeline.turn_id]["rule"] == Rule.GRACE_EXPIRED
+    assert returned.turn.timeline.turn_id not in default_run.decisions
     assert find_examples([], POLICIES) == []
 
 

@@ -15,7 +15,13 @@ from statecharts.base.digests import digest64
 from statecharts.base.states import Impairment
 from tests.support.console.records import record_turn
 from tests.support.holds import SPARE
-from tests.support.stories import derive_columns, explain_outcome, explain_sentences, write_reply
+from tests.support.stories import (
+    derive_columns,
+    explain_outcome,
+    explain_sentences,
+    read_story,
+    write_reply,
+)
 from tests.support.timelines import (
     DECISION_APPLIED,
     DISCARD,
@@ -218,7 +224,7 @@ def test_expired_heartbeat() -> None:
     text = explain_outcome(data)
     assert "no heartbeats after 20:15:05.000" in text
     assert "disconnected" not in f"{text} {write_reply(data)}"
-    assert derive_columns({"data": data})["disconnects"] == 0
+    assert read_story(data).disconnects == 0
 
 
 def test_recovery_after_the_deadline_is_not_a_reconnect() -> None:
@@ -332,7 +338,7 @@ def test_the_answer_omits_the_time_after_a_turn_ended_at_the_table(
     assert write_reply(record["data"]) is None
     facts = derive_columns(record)
     assert (facts["extra_ms"], facts["rule"]) == (0, None)
-    assert facts["returned"] == (closing.name == "turn.acted")
+    assert (facts["disconnects"], facts["returned"]) == (0, 0)
 
 
 @pytest.mark.parametrize("known", [[STARTED], []], ids=["start-known", "start-queued"])

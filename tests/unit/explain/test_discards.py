@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from actors.console.turns import describe_record
 from actors.timeline.timeline import MAX_ENTRIES
 from statecharts.messages.payloads import Role
+from tests.support.stories import describe_record
 from tests.support.timelines import (
     DECISION_APPLIED,
     DISCARD,

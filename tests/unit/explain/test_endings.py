@@ -6,14 +6,11 @@ from typing import Any
 
 import pytest
 
-from actors.archive.queries import TurnFilter, find_turns
+from actors.archive.queries import TurnFilter
 from actors.archive.report import build_report
 from actors.archive.verification import verify
-from actors.console.turns import describe_record
 from actors.explain.ending import How
-from actors.explain.formatting import format_turn
 from actors.explain.record import HIDDEN_CARD, HIDDEN_OTHER_CARD
-from actors.explain.story import read_story
 from actors.timeline import audit_messages
 from actors.timeline.hands import HandEnd
 from actors.worker.recovery import forget_uncertain
@@ -21,7 +18,7 @@ from statecharts.base.time import SECOND, from_rfc3339
 from statecharts.policies.rules import Action, Rule, explain_to_player
 from tests.support.audit import archived
 from tests.support.console.records import record_turn
-from tests.support.stories import find_periods
+from tests.support.stories import describe_record, find_periods, find_turns, format_turn, read_story
 from tests.support.timelines import (
     DECISION_APPLIED,
     DISCARD,

@@ -5,16 +5,14 @@ from dataclasses import replace
 
 import pytest
 
-from actors.archive.queries import TurnFilter, find_losses, find_turns
+from actors.archive.queries import TurnFilter
 from actors.archive.report import build_report
-from actors.console.turns import describe_record
-from actors.explain.formatting import format_turn
-from actors.explain.story import read_story
 from actors.timeline.recording import load_seat_recording
 from statecharts.base.time import SECOND, from_rfc3339
 from tests.support.audit import archived
 from tests.support.cli import invoke
 from tests.support.holds import SPARE, held_turn
+from tests.support.stories import describe_record, find_losses, find_turns, format_turn, read_story
 from tests.support.timelines import (
     DECISION_APPLIED,
     FOLDED,
@@ -45,7 +43,7 @@ LOST_CALL = [start(0), act(5, FIRST, "call"), start(40, "again"), TIMED_OUT]
 def list_losses(url, *drivers):
     with archived(url, *drivers) as db:
         stories = [read_story(turn["data"]) for turn in find_losses(db, TurnFilter(), 10).turns]
-    return [(story.turn_id, story.loss) for story in stories]
+    return [(story.timeline.turn_id, story.loss) for story in stories]
 
 
 # -- A restarted engine
@@ -229,9 +227,11 @@ def test_hold_has_its_real_length_and_cause():
     assert "fault on our side, so we stopped your clock for 65 s" in page["reply"]
     assert "15 s from" not in " ".join(page["explanation"])
     story = read_story(record["data"])
-    total = story.stops.holds + story.stops.cut_off + story.facts.elapsed_ms * 1000
+    total = story.stops.holds + story.stops.cut_off + story.timeline.facts.elapsed_ms * 1000
     assert (story.stops.rest, story.loss) == (0, "no-gateway")
-    assert total == from_rfc3339(story.decision.deadline) - from_rfc3339(story.started_at)
+    assert total == from_rfc3339(story.timeline.decision.deadline) - from_rfc3339(
+        story.timeline.started_at
+    )
 
 
 # -- The list of losses

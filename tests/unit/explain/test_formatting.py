@@ -7,11 +7,10 @@ from io import StringIO
 import pytest
 from rich.console import Console
 
-from actors.cli.explain import print_turns
-from actors.explain.formatting import format_turn
 from statecharts.chart import TRANSITIONS
 from statecharts.policies.rules import Action, Rule, explain_to_player
 from tests.support.readme import render_documents
+from tests.support.stories import format_turn, print_turns
 from tests.support.timelines import (
     DECISION_APPLIED,
     DISCARD,

@@ -6,13 +6,13 @@ from typing import Any
 
 import pytest
 
-from actors.archive.queries import TurnFilter, find_turns
+from actors.archive.queries import TurnFilter
 from actors.archive.verification import verify
-from actors.console.turns import describe_record
 from tests.support.audit import archived
 from tests.support.cli import invoke
 from tests.support.recorded import RecordedShard
 from tests.support.schemas import strict_validator
+from tests.support.stories import describe_record, find_turns
 from tests.support.timelines import (
     DECISION_APPLIED,
     POLICIES,

@@ -7,12 +7,9 @@ from typing import Any
 
 import pytest
 
-from actors.archive.turns import combine
-from actors.console.turns import describe_record
-from actors.explain.formatting import format_turn
-from actors.timeline.late_reports import merge
 from statecharts.base.time import SECOND, from_rfc3339
 from tests.support.schemas import strict_validator
+from tests.support.stories import combine, describe_record, format_turn, merge
 from tests.support.timelines import (
     DECISION_APPLIED,
     DISCARD,

@@ -7,15 +7,19 @@ from unittest.mock import patch
 
 import pytest
 
-from actors.archive.queries import TurnFilter, find_turns
-from actors.archive.turns import combine
-from actors.explain.formatting import format_short_turn
-from actors.timeline.late_reports import merge
+from actors.archive.queries import TurnFilter
 from statecharts import machine
 from tests.support.audit import archived
 from tests.support.recorded import RecordedShard
 from tests.support.schemas import strict_validator
-from tests.support.stories import explain_outcome, write_reply
+from tests.support.stories import (
+    combine,
+    explain_outcome,
+    find_turns,
+    format_short_turn,
+    merge,
+    write_reply,
+)
 from tests.support.timelines import (
     DECISION_APPLIED,
     DISCARD,

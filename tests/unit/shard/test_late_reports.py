@@ -6,12 +6,12 @@ from typing import Any
 
 import pytest
 
-from actors.archive.queries import TurnFilter, find_decisions, find_turns
-from actors.explain.formatting import format_decision, format_turn
+from actors.archive.queries import TurnFilter, find_decisions
+from actors.explain.formatting import format_decision
 from statecharts.base.time import SECOND, from_rfc3339
 from statecharts.policies.rules import Action, Rule, explain_to_player
 from tests.support.audit import archived
-from tests.support.stories import write_reply
+from tests.support.stories import find_turns, format_turn, write_reply
 from tests.support.timelines import (
     DECISION_APPLIED,
     NEW_SESSION,

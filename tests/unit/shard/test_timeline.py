@@ -7,13 +7,11 @@ from unittest.mock import patch
 
 import pytest
 
-from actors.explain.formatting import format_turn
 from actors.shard.result import Refusal, Result
 from actors.timeline.recorder import RecorderSnapshot
 from actors.timeline.timeline import (
     MAX_ENTRIES,
     PROTECTED_ENTRIES,
-    entry_count,
 )
 from actors.worker.journal import Record
 from statecharts import machine
@@ -25,6 +23,7 @@ from statecharts.messages.events import decode
 from statecharts.messages.outputs import DecisionMade, TurnUncovered
 from tests.support.recorded import RecordedShard
 from tests.support.snapshots import dump, load
+from tests.support.stories import format_turn
 from tests.support.timelines import (
     DECISION_APPLIED,
     DISCARD,
@@ -41,6 +40,10 @@ from tests.support.timelines import (
 )
 
 REASONS = {admission.id: admission.description for admission in Admission}
+
+
+def entry_count(record):
+    return len(record["data"]["entries"]) + record["data"]["omitted_entries"]
 
 
 def states(entries: list[dict[str, Any]]) -> list[str]:

@@ -22,7 +22,7 @@ from statecharts.messages.payloads import Role
 from tests.support.audit import audit_records
 from tests.support.clients import until
 from tests.support.publishers import backend_queue, backend_topology
-from tests.support.stories import write_reply
+from tests.support.stories import merge, write_reply
 from tests.support.workers import START, WorkerHarness, encode_event, running_worker
 
 GATEWAY = {"source": "/gateway/1"}
@@ -292,7 +292,7 @@ async def test_unread_heartbeats_are_no_evidence_of_lost_contact(stops_at: int |
         await harness.advance(320)  # The gateway expires, and is forgotten.
     [turn] = audit_records(harness.broker.messages(AUDIT), timeline.TYPE)
     late = audit_records(harness.broker.messages(AUDIT), late_reports.DISCONNECT_TYPE)
-    reply = write_reply(late_reports.merge(turn, late)["data"])
+    reply = write_reply(merge(turn, late)["data"])
     assert reply is not None
     assert len(late) == (stops_at == 20)
     assert ("12:00:20" in reply) == (stops_at == 20)
