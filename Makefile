@@ -53,7 +53,7 @@ explore: .venv/ready ## Run the property tests on new examples (EXAMPLES=n each)
 # Chaos tests run separately: on an overloaded machine a slow worker looks like a failed one.
 # RabbitMQ 3.10 repeats only what depends on the broker's version, in the short form.
 test-all: .venv/bench/ready ## Run every test on RabbitMQ 4.2, and the broker tests on 3.10
-	@tests/setup.sh rabbitmq-4.2 rabbitmq-3.10 postgresql browser node namespaces tools
+	@tests/setup.sh rabbitmq-4.2 rabbitmq-3.10 postgresql browser node namespaces nginx tools
 	SEATWARDEN_TEST_RABBITMQ=4.2 SEATWARDEN_TEST_LONG=1 $(PYTEST) --ignore tests/system/chaos
 	SEATWARDEN_TEST_RABBITMQ=4.2 SEATWARDEN_TEST_LONG=1 $(PYTEST) tests/system/chaos
 	SEATWARDEN_TEST_RABBITMQ=3.10 $(PYTEST) -m broker tests/integration tests/system/deployment
@@ -61,7 +61,7 @@ test-all: .venv/bench/ready ## Run every test on RabbitMQ 4.2, and the broker te
 		-k "not (test_archiver or test_host_loss or 2000)"
 
 clients: .venv/ready ## Test the Node.js client, the contract, the examples and the reference backend
-	@tests/setup.sh rabbitmq node
+	@tests/setup.sh rabbitmq node nginx
 	$(PYTEST) tests/system/clients tests/system/contract $(ARGS)
 
 deployment: .venv/ready ## Run the shipped programs, broker users and database roles as local processes

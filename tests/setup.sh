@@ -10,6 +10,7 @@
 #   browser         Chromium, Graphviz and a font with Arial's metrics
 #   node            Node.js and npm, from conda-forge
 #   namespaces      iproute2 and nftables, for the tests that root can run in network namespaces
+#   nginx           nginx, for the tests of a proxy's failure
 #   promtool        Prometheus's checker, for the alert rules
 #   sqlite          SQLite's shell, for the guide's backup
 #   tools           Graphviz, promtool, sqlite3 and systemd-analyze
@@ -156,6 +157,9 @@ for component; do
         [ "$(id -u)" = 0 ] || continue
         require ip iproute2
         require nft nftables
+        ;;
+    nginx)
+        has nginx || apt_install_server nginx || missing nginx "install the package nginx"
         ;;
     promtool)
         require_promtool

@@ -1,4 +1,4 @@
-"""Whether the console's data is current. Every page shows the answer in its banner."""
+"""What every page shows in its banner: whether its data is current, and whether turns wait."""
 
 from dataclasses import asdict, dataclass
 from typing import Literal
@@ -13,7 +13,7 @@ MAX_LAG_SECONDS = 5
 
 @dataclass(frozen=True)
 class Problem:
-    """A reason why a page may be incomplete or out of date."""
+    """A reason why a page may be incomplete or out of date, or a hold."""
 
     label: str
     severity: Literal["error", "warning", "info"]
@@ -22,7 +22,7 @@ class Problem:
 
 def describe_status(monitor: Monitor) -> Json:
     """Return the problems, the most serious first. This waits for no broker and no database."""
-    problems = [find_seat_problem(monitor), _find_archive_problem(monitor)]
+    problems = [find_seat_problem(monitor), _find_hold(monitor), _find_archive_problem(monitor)]
     found = [problem for problem in problems if problem]
     found.sort(key=lambda problem: problem.severity == "info")
     return {
@@ -53,6 +53,17 @@ def find_seat_problem(monitor: Monitor) -> Problem | None:
         if silence > MAX_LAG_SECONDS:
             messages.append(f"Shard {journal.shard} has had no update for {silence:.0f} s.")
     return Problem("Delayed data", "warning", messages) if messages else None
+
+
+def _find_hold(monitor: Monitor) -> Problem | None:
+    starts = [shard.holds.start for shard in monitor.shard_states if shard.holds.has_begun]
+    if not starts:
+        return None
+    messages = [
+        f"No player has reached the room since {_format_second(min(starts))}.",
+        "The turns of absent players wait until one does, for up to 10 minutes each.",
+    ]
+    return Problem("On hold", "warning", messages)
 
 
 def _find_archive_problem(monitor: Monitor) -> Problem | None:

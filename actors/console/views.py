@@ -12,16 +12,18 @@ from actors.admin.formatting import format_slots
 from actors.console.archive import HOUR, MINUTE, Statistics, TurnKey
 from actors.console.projections.journal import JournalFollower, ShardState
 from actors.console.projections.monitor import Monitor
+from actors.shard.holds import is_absent_from_turn
 from actors.timeline.seating import find_left_session
 from actors.timeline.timeline import optional_time
 from statecharts.base.money import in_big_blinds
 from statecharts.base.states import GRACE_STATES, State
 from statecharts.base.time import SECOND, to_rfc3339
-from statecharts.machine import forecast_decision
+from statecharts.machine import forecast_decision, step
 from statecharts.messages.outputs import DecisionMade
 from statecharts.model.clock import Interval
 from statecharts.model.presence import LEFT, Presence, last_ended_session
 from statecharts.model.seat import Seat
+from statecharts.model.step import Held
 from statecharts.policies.rules import Basis, explain_to_player
 
 Json = dict[str, Any]
@@ -137,6 +139,7 @@ def _describe_decisions(stats: Statistics, now: int) -> Json:
 
 def describe_seat(shard: ShardState, seat: Seat) -> Json:
     """Return a seat, with the decision that follows if no further events arrive."""
+    seat, is_held = _apply_holds(shard, seat)
     description: Json = {
         "table_id": seat.table_id,
         "seat": seat.number,
@@ -154,6 +157,7 @@ def describe_seat(shard: ShardState, seat: Seat) -> Json:
         "to_call": None,
         "pending": None,
         "paused": False,
+        "held": is_held,
         "shadow": False,
     }
     turn = seat.turn
@@ -180,6 +184,18 @@ def describe_seat(shard: ShardState, seat: Seat) -> Json:
         is_contact_lost = has_ended_session and not has_left
         description["pending"] = _describe_forecast(decision, is_contact_lost=is_contact_lost)
     return description
+
+
+def _apply_holds(shard: ShardState, seat: Seat) -> tuple[Seat, bool]:
+    """Return a seat with the holds that its worker has yet to apply, and whether it still waits."""
+    now = shard.last_tick or 0
+    holds = shard.holds.until(now)
+    if not (holds and seat.turn and is_absent_from_turn(seat)):
+        return seat, False
+    seat = step(seat, Held(holds), now, seat.turn.policy, shard.context(seat.table_id)).seat
+    # A turn that has waited its longest has only a part of the hold.
+    is_held = shard.holds.has_begun and seat.turn is not None and holds[-1] in seat.turn.holds
+    return seat, is_held
 
 
 def describe_rule_source(basis: str, clause: str | None = None) -> str:

@@ -27,6 +27,9 @@ These inputs change the status:
 | `RESET`, `SILENT`, `STOPPED` | A player connects through the gateway  | `ACTIVE`    |
 | `SILENT`, `STOPPED`          | `FORGET_AFTER` passes                  | (forgotten) |
 
+A gateway *serves* while it is live and has a seated player. Only that shows that players get
+through, because a gateway behind a failed proxy keeps sending heartbeats.
+
 `Shard` passes these changes on to the seats. When a gateway expires, its live sessions are
 *suspended*: nobody knows whether their players are connected. A new heartbeat resumes those
 sessions, and they end if the gateway is forgotten. Unlike a silent gateway, a stopped gateway is
@@ -67,6 +70,8 @@ MAX_RESETS = 4
 """The number of resets remembered per gateway."""
 FORGET_AFTER = 300 * SECOND
 """How long after its expiry a gateway is forgotten, which ends its suspended sessions."""
+TOGETHER = 5 * SECOND
+"""Gateways that lose their last players within this time of each other have lost them together."""
 HEARTBEAT_DUE = 30 * SECOND
 """How long after reporting a session a gateway must have sent a heartbeat. The worker then logs an
 error if none has arrived (`find_without_heartbeats`)."""
@@ -117,6 +122,23 @@ class Gateway(Stored, frozen=True):
     `CLOCK_STEP_EVIDENCE`."""
     published: int | None = None
     """The last heartbeat's timestamp. Unlike the field `timestamp`, it may be in the future."""
+    idle_since: int | None = None
+    """When it last had a player, or 0 if it never had one. None while it has a player, or if its
+    heartbeats do not say."""
+    lost: int = 0
+    """While it is idle, how many players it lost together at the end."""
+
+    @property
+    def served_at(self) -> int:
+        """When it was last known to have a player, or 0."""
+        return self.seen_at if self.idle_since is None else self.idle_since
+
+
+class LastService(NamedTuple):
+    """When a gateway last served, and the failure that ended that, if it was one."""
+
+    at: int
+    failure: Impairment | None
 
 
 class Expiry(NamedTuple):
@@ -190,18 +212,33 @@ class GatewayMonitor:
         gateway = self._gateways.get(source)
         return gateway is not None and gateway.status is not GatewayStatus.LIVE
 
-    def has(self, status: GatewayStatus) -> bool:
-        """Return whether any gateway has a status."""
-        return any(gateway.status is status for gateway in self._gateways.values())
+    def is_serving(self) -> bool:
+        """Return whether any gateway is live and has a player."""
+        return any(
+            gateway.status is GatewayStatus.LIVE and gateway.idle_since is None
+            for gateway in self._gateways.values()
+        )
 
-    def find_total_loss(self) -> Impairment | None:
-        """Return how the last gateway was lost, if there are gateways and all have expired."""
-        if not self._gateways or len(self.silent) + len(self.stopped) < len(self._gateways):
+    def find_last_service(self) -> LastService | None:
+        """Return how the room lost its last players, while no gateway serves.
+
+        Return None if no gateway that is still remembered has had a player.
+        """
+        served = [gateway for gateway in self._gateways.values() if gateway.served_at]
+        if not served:
             return None
-        last = max(self._gateways.values(), key=lambda gateway: gateway.expires_at)
-        if last.status is GatewayStatus.STOPPED:
-            return Impairment.GATEWAY_RESET
-        return Impairment.GATEWAY_SILENT
+        last = max(served, key=lambda gateway: gateway.served_at)
+        # Do not add up the gateways' losses. One player with a socket at each of two gateways would
+        # then count as two.
+        together = [item for item in served if item.served_at >= last.served_at - TOGETHER]
+        has_lost_group = any(gateway.lost > 1 for gateway in together)
+
+        failure = None
+        if has_lost_group or last.status in (GatewayStatus.RESET, GatewayStatus.STOPPED):
+            failure = Impairment.GATEWAY_RESET
+        elif last.status is not GatewayStatus.LIVE:
+            failure = Impairment.GATEWAY_SILENT
+        return LastService(last.served_at, failure)
 
     def has_lapsed(self, heartbeat: Event, arrival: int, outages: tuple[Interval, ...]) -> bool:
         """Return whether a live gateway's next heartbeat was sent after its last one had expired.
@@ -242,11 +279,15 @@ class GatewayMonitor:
             if date < series_start + CLOCK_STEP_EVIDENCE:
                 return False
 
-        ttl = from_seconds(event.payload(GatewayHeartbeat).ttl_seconds)
+        heartbeat = event.payload(GatewayHeartbeat)
+        ttl = from_seconds(heartbeat.ttl_seconds)
         start = _start_of_ttl(event, min(date, arrival), ttl, last_tick)
         previous_seen_at = None
         if last and last.status is GatewayStatus.LIVE:
             previous_seen_at = last.seen_at
+        idle_since = None
+        if heartbeat.players == 0:
+            idle_since = last.served_at if last else 0
 
         gateway = Gateway(
             source=event.source,
@@ -257,6 +298,8 @@ class GatewayMonitor:
             expires_at=_add_running_time(start, ttl, outages),
             previous_seen_at=previous_seen_at,
             published=event.timestamp,
+            idle_since=idle_since,
+            lost=heartbeat.lost or 0,
         )
         self._store(gateway)
         return True
@@ -271,13 +314,18 @@ class GatewayMonitor:
         return date
 
     def record_connect(self, source: str, arrival: int, outages: tuple[Interval, ...]) -> None:
-        """Make a reset or expired gateway `ACTIVE` for one TTL, because it has opened a session.
+        """Record that a gateway has a player, which its heartbeats may never get to report.
 
-        The gateway can then expire again. Otherwise, if it crashed before its next heartbeat, the
-        new session would stay live.
+        A reset or expired gateway becomes `ACTIVE` for one TTL, and can then expire again.
+        Otherwise, if it crashed before its next heartbeat, the new session would stay live.
         """
         gateway = self._gateways.get(source)
-        if gateway and gateway.status in (GatewayStatus.RESET, *_EXPIRED):
+        if gateway is None:
+            return
+        if gateway.idle_since is not None:
+            gateway = replace(gateway, idle_since=None, lost=0)
+            self._store(gateway)
+        if gateway.status in (GatewayStatus.RESET, *_EXPIRED):
             expires_at = _add_running_time(arrival, gateway.ttl, outages)
             self._store(replace(gateway, status=GatewayStatus.ACTIVE, expires_at=expires_at))
 

@@ -1,14 +1,15 @@
-"""Detect that no gateway is serving, so that no absent player can return.
+"""Detect that no player can reach the room, so that no absent player can return.
 
 A *hold* is such a period. This module determines when a hold begins and ends, and
 `statecharts.model.impairment` what it does to a turn. Times are microseconds since the Unix epoch.
 
-- A hold begins `DELAY` after the last gateway that the shard knows has expired. It continues when
-  those gateways are forgotten.
-- It ends at the next heartbeat of any gateway.
-- The gateways may be serving although their heartbeats are lost. Any player could then keep a table
-  waiting by closing the app. So there is no hold while the worker cannot read heartbeats, or after
-  a player's action has shown that players get through (`shows_service`).
+- A hold begins when no gateway serves, and the last players were lost through a failure
+  (`GatewayMonitor.find_last_service`). If the gateway has reported that failure, the hold begins at
+  once. If the gateway is silent, it begins after `DELAY`.
+- It ends when a gateway serves. An action or a new session also shows that players get through,
+  although the heartbeats may not (`shows_service`). It ends the hold for `DELAY`.
+- There is no hold while the worker cannot read heartbeats. Any player could otherwise keep a table
+  waiting by closing the app.
 
 The shard does not step every seat when a hold begins or ends, which would delay its other work. It
 brings a turn up to date (`Held`) just before the turn's next event or deadline. While the hold
@@ -19,21 +20,22 @@ worker that does not know holds can continue the turn at any time.
 from msgspec import Struct
 from msgspec.structs import replace
 
-from actors.shard.gateways import GatewayMonitor, GatewayStatus
+from actors.shard.gateways import GatewayMonitor
 from statecharts.admission import Admission
-from statecharts.base.states import Impairment
+from statecharts.base.states import OPEN_STATES, Impairment, Trigger
 from statecharts.base.time import SECOND, Instant
 from statecharts.machine import Outcome
 from statecharts.messages.events import Event
 from statecharts.messages.payloads import TurnActed
 from statecharts.model.clock import TurnClock
+from statecharts.model.impairment import find_absence
 from statecharts.model.presence import current_sessions
 from statecharts.model.seat import Seat
 from statecharts.model.turn import Hold
 from statecharts.policies.policy import CUT_OFF_STOP
 
 DELAY = 5 * SECOND
-"""How long no gateway must be serving before a hold begins, so that a short freeze causes none."""
+"""How long a hold waits after a gateway's expiry, which may be a short freeze or a backlog."""
 REACTION_TIME = 2 * SECOND
 """An action that comes sooner than this in its turn may have been selected in advance."""
 MAX_HOLDS = 16
@@ -46,13 +48,19 @@ class HoldState(Struct, frozen=True):
     """A shard's holds. The journal stores this as an object, with the names of its fields."""
 
     cause: Impairment | None = None
-    """How the last gateway was lost, or None if players can reach the room."""
+    """How the last players were lost, or None if players can reach the room."""
     start: int = 0
     """While there is a `cause`: when the hold began, or is due to begin."""
     has_begun: bool = False
-    is_disproved: bool = False
-    """Whether a player has acted since the last gateway expired."""
     ended: tuple[Hold, ...] = ()
+    served_at: int = 0
+    """While there is a `cause`: when a gateway last served. It may have been forgotten since."""
+
+    def until(self, now: int) -> tuple[Hold, ...]:
+        """Return the recent holds. One that still lasts is returned as if it ended now."""
+        if self.cause and self.has_begun:
+            return (*self.ended, Hold(self.start, max(self.start, now), self.cause))
+        return self.ended
 
 
 class HoldChange(Struct, frozen=True):
@@ -70,42 +78,34 @@ class HoldMonitor:
         """Create a monitor, optionally from a snapshot."""
         self._gateways = gateways
         self.state = state or HoldState()
-        if self.state.cause and gateways.has(GatewayStatus.LIVE):
+        if self.state.cause and gateways.is_serving():
             # The shard's previous owner did not know holds, and left this state as it found it.
             self.state = HoldState()
-        self.reads_heartbeats = True
-        """Whether the worker can read the heartbeat stream. The worker keeps this up to date."""
 
-    def until(self, now: int) -> tuple[Hold, ...]:
-        """Return the recent holds. One that still lasts is returned as if it ended now."""
-        state = self.state
-        if state.cause and state.has_begun:
-            return (*state.ended, Hold(state.start, max(state.start, now), state.cause))
-        return state.ended
-
-    def update(self, now: int, stop: int) -> list[HoldChange]:
+    def update(self, now: int, stop: int, *, reads_heartbeats: bool) -> list[HoldChange]:
         """Begin or end a hold, after a gateway's status has changed or time has passed.
 
         Args:
             now: The shard's time.
             stop: The length of the cut-off stop, with which this module's times are scaled.
+            reads_heartbeats: Whether the worker can read the heartbeat stream.
         """
         state = self.state
         if state.ended and state.ended[0].end < now - FORGET_AFTER:
             self.state = replace(state, ended=state.ended[1:])
-        if self._gateways.has(GatewayStatus.LIVE):
+        if self._gateways.is_serving():
             return self._end(now)
-        if state.is_disproved:
-            # A reset is news about a gateway, so the lack of heartbeats may now be real.
-            if self._gateways.has(GatewayStatus.RESET):
-                self.state = replace(self.state, is_disproved=False)
-            return []
 
-        if state.cause is None:
-            if cause := self._gateways.find_total_loss():
-                self.state = replace(self.state, cause=cause, start=now + _scale(DELAY, stop))
-            return []
-        if not self.reads_heartbeats:
+        last = self._gateways.find_last_service()
+        # An earlier date means that the failed gateway has been forgotten, which ends no hold.
+        if last and last.at >= state.served_at:
+            if last.failure is None:
+                return self._end(now)
+            if state.cause is None:
+                is_silent = last.failure is Impairment.GATEWAY_SILENT
+                start = now + _scale(DELAY, stop) if is_silent else now
+                self.state = replace(self.state, cause=last.failure, start=start, served_at=last.at)
+        if self.state.cause and not reads_heartbeats:
             return self._postpone(now, stop)
         return []
 
@@ -118,17 +118,11 @@ class HoldMonitor:
         return [HoldChange(state.start, None, state.cause)]
 
     def follow_step(self, outcome: Outcome, stop: int) -> list[HoldChange]:
-        """End the hold, or prevent it, if a step shows that players get through."""
+        """End or postpone the hold, if a step shows that players get through."""
         state = self.state
-        if not state.cause or not shows_service(outcome, state.start - _scale(DELAY, stop), stop):
-            return []
-        # A server that has reported its shutdown may pass on actions while it drains its sockets.
-        # If they ruled the hold out, every player would be folded once the server has gone.
-        if _find_gateways(outcome.before) <= self._gateways.stopped:
+        if state.cause and shows_service(outcome, state.start - _scale(DELAY, stop), stop):
             return self._postpone(outcome.at, stop)
-        changes = self._end(outcome.at)
-        self.state = replace(self.state, is_disproved=True)
-        return changes
+        return []
 
     def change_clock(self, old: TurnClock, new: TurnClock, set_back: int) -> None:
         """Apply an outage, as `GatewayMonitor.change_clock` does.
@@ -146,14 +140,17 @@ class HoldMonitor:
 
     def _postpone(self, now: int, stop: int) -> list[HoldChange]:
         """End the hold, if it has begun, and let the next one begin after `DELAY`."""
-        cause = self.state.cause
+        before = self.state
         changes = self._end(now)
-        self.state = replace(self.state, cause=cause, start=now + _scale(DELAY, stop))
+        start = now + _scale(DELAY, stop)
+        self.state = replace(before, start=start, has_begun=False, ended=self.state.ended)
         return changes
 
     def _end(self, now: int) -> list[HoldChange]:
+        if self.state.cause is None:
+            return []
         had_begun = self.state.has_begun
-        holds = self.until(now)[-MAX_HOLDS:]
+        holds = self.state.until(now)[-MAX_HOLDS:]
         self.state = HoldState(ended=holds)
         if not had_begun:
             return []
@@ -161,13 +158,22 @@ class HoldMonitor:
         return [HoldChange(last.start, last.end, last.cause)]
 
 
+def is_absent_from_turn(seat: Seat) -> bool:
+    """Return whether a seat has an open turn that a hold would make wait."""
+    return seat.state in OPEN_STATES and find_absence(seat) is not None
+
+
 def shows_service(outcome: Outcome, since: int, stop: int) -> bool:
-    """Return whether a step is an action that a player sent through a gateway after `since`."""
+    """Return whether a step is a new session, or a player's own action, from after `since`."""
     event = outcome.cause
-    turn = outcome.before.turn
-    if outcome.admission is not Admission.ACTED or not isinstance(event, Event) or turn is None:
+    if not isinstance(event, Event) or outcome.admission.is_ignored or outcome.date <= since:
         return False
-    if event.payload(TurnActed).by != "player" or outcome.date <= since:
+    if event.name is Trigger.PLAYER_CONNECTED:
+        return True
+    turn = outcome.before.turn
+    if outcome.admission is not Admission.ACTED or turn is None:
+        return False
+    if event.payload(TurnActed).by != "player":
         return False
 
     # An engine reports an action that was selected in advance as soon as the turn runs. The player
@@ -178,13 +184,8 @@ def shows_service(outcome: Outcome, since: int, stop: int) -> bool:
         return False
 
     # A bot acts without any gateway. So does an engine that folds for a player who is sitting out.
-    return bool(_find_gateways(outcome.before))
-
-
-def _find_gateways(seat: Seat) -> set[str]:
-    """Return the gateways to which a seat's player is connected, or was until they failed."""
-    sessions = current_sessions(seat.sessions, seat.player)
-    return {item.source for item in sessions if item.is_open or item.cut_off_at is not None}
+    sessions = current_sessions(outcome.before.sessions, outcome.before.player)
+    return any(session.is_open or session.cut_off_at is not None for session in sessions)
 
 
 def _scale(duration: int, stop: int) -> int:

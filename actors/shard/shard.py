@@ -1,6 +1,6 @@
 """A shard: the seats of many tables, as a deterministic function of one queue.
 
-A shard reads no clock and does no I/O. The same events, ticks and outages produce the same outputs,
+A shard reads no clock and does no I/O. The same inputs produce the same outputs,
 whether they come from the broker or from a file. Only a tick (`fire`) fires deadlines, so an event
 that is ahead of the tick is in time. Every input returns one `Result`. Times are in microseconds.
 """
@@ -20,7 +20,7 @@ from actors.shard.gateways import (
     find_sources,
     find_without_heartbeats,
 )
-from actors.shard.holds import HoldMonitor
+from actors.shard.holds import HoldMonitor, is_absent_from_turn
 from actors.shard.published import user_of
 from actors.shard.result import (
     Disposition,
@@ -44,7 +44,6 @@ from statecharts.messages.outputs import EventRefused, TableState, TableTaken
 from statecharts.messages.payloads import Role, TurnStarted
 from statecharts.model.clock import Interval, TurnClock
 from statecharts.model.context import MAX_CLOCK_LAG, ShardContext
-from statecharts.model.impairment import find_absence
 from statecharts.model.openings import read_opening
 from statecharts.model.seat import Seat
 from statecharts.model.step import Cause, Held, Outage, TimerFired
@@ -88,6 +87,7 @@ class Shard:
         self.deadlines = DeadlineQueue()
         self.gateways = GatewayMonitor()
         self.holds = HoldMonitor(self.gateways)
+        self._reads_heartbeats = True
         self.outages: tuple[Interval, ...] = ()
         self.watermark = 0
         """The latest arrival time processed."""
@@ -102,6 +102,18 @@ class Shard:
     def state_counts(self) -> Counter[State]:
         """The number of seats in each state."""
         return Counter(self._store.state_counts)
+
+    @property
+    def reads_heartbeats(self) -> bool:
+        """Whether heartbeats reach the shard, according to the last `apply_heartbeat_status`."""
+        return self._reads_heartbeats
+
+    def count_held_turns(self) -> int:
+        """Return how many turns wait because of a hold that still lasts."""
+        if not self.holds.state.has_begun:
+            return 0
+        seats = [actor.seat for actor in self._store.actors() if is_absent_from_turn(actor.seat)]
+        return sum(1 for seat in seats if seat.turn and not seat.turn.is_shadow)
 
     def is_paused(self, table_id: str) -> bool:
         """Return whether a table is paused."""
@@ -204,6 +216,8 @@ class Shard:
         """
         result = Result()
         self._last_tick = before
+        if not self._reads_heartbeats:
+            self.gateways.postpone_forgetting(before)
         while limit > 0:
             limit -= 1
             expiry = self.gateways.next_expiry(before)
@@ -258,6 +272,10 @@ class Shard:
             self._step(actor, outage, at, result)
         return result
 
+    def apply_heartbeat_status(self, *, is_readable: bool) -> None:
+        """Record that the worker has become able, or unable, to read the gateways' heartbeats."""
+        self._reads_heartbeats = is_readable
+
     # -- Time
 
     def _fire_deadline(
@@ -282,7 +300,8 @@ class Shard:
         self._update_holds(due, result)
 
     def _update_holds(self, now: int, result: Result) -> None:
-        result.steps += self.holds.update(now, self.policies.cut_off_stop)
+        stop = self.policies.cut_off_stop
+        result.steps += self.holds.update(now, stop, reads_heartbeats=self._reads_heartbeats)
 
     def _advance_holds(self, tick: int, result: Result) -> None:
         self._update_holds(tick, result)
@@ -295,11 +314,10 @@ class Shard:
         presence, and afterwards nothing would show that they were absent during a hold.
         """
         if self._may_be_held(actor, at):
-            self._step(actor, Held(self.holds.until(at)), at, result)
+            self._step(actor, Held(self.holds.state.until(at)), at, result)
 
     def _may_be_held(self, actor: SeatActor, at: int) -> bool:
-        seat = actor.seat
-        return bool(self.holds.until(at) and seat.state in OPEN_STATES and find_absence(seat))
+        return bool(self.holds.state.until(at)) and is_absent_from_turn(actor.seat)
 
     def _shift_time(self, offset: int, result: Result) -> None:
         self.watermark += offset
@@ -365,7 +383,10 @@ class Shard:
             self._update_holds(arrival, result)
             if not was_down:  # No seat has a suspended session to resume.
                 return None
-        return self._dispatch(event, arrival, result)
+        admission = self._dispatch(event, arrival, result)
+        if event.name in (Trigger.PLAYER_CONNECTED, Trigger.GATEWAY_RESET):
+            self._update_holds(arrival, result)
+        return admission
 
     def _dispatch(self, event: Event, arrival: int, result: Result) -> Admission | None:
         """Apply an event to the state that seats share, and then to the actors that it affects."""

@@ -48,7 +48,7 @@ class ShardSnapshot:
         gateways: The gateways that send heartbeats.
         last_tick: The time up to which deadlines have fired.
         latest_date: The latest date of any event.
-        holds: The periods in which no gateway was serving.
+        holds: The periods in which no player could reach the room.
     """
 
     seats: Mapping[SeatKey, SnapshotEntry[Seat] | None]

@@ -202,6 +202,7 @@ def _collect(worker: Worker) -> CollectorRegistry:
         if supervisor.lease:
             metrics.clock_stopped.labels(supervisor.shard).set(supervisor.lease.stopped_ratio)
     metrics.on_hold.set(sum(lease.is_on_hold for lease in leases))
+    metrics.turns_on_hold.set(sum(lease.count_held_turns() for lease in leases))
     metrics.unconfirmed.set(sum(lease.unconfirmed for lease in leases))
     _set_by_process(metrics.stalled, (lease.stalled for lease in leases))
     _set_by_process(metrics.without_heartbeats, (lease.without_heartbeats for lease in leases))

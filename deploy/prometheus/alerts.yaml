@@ -112,10 +112,11 @@ groups:
           runbook: deploy/docs/runbooks.md#gatewaywithoutheartbeats
 
       - alert: NoGatewayServing
-        expr: sum(seatwarden_shards_on_hold) > 0
+        expr: sum(seatwarden_turns_on_hold) > 0
+        for: 20s
         labels: {severity: page}
         annotations:
-          summary: No gateway is serving, so players cannot reach the room, and their turns wait for up to 10 minutes.
+          summary: No player can reach the room, and {{ $value }} turns are waiting.
           runbook: deploy/docs/runbooks.md#nogatewayserving
 
       - alert: HeartbeatsUnreadable

@@ -35,7 +35,7 @@ class Admission(Enum):
     PAUSE_RECORDED = "the turn's clock does not run while the table is paused", None
     MISSED_BY_DECISION = "it was too late to move the decision, so the turn is free", None
     OUTAGE = "the turn's clock does not run during an outage", None
-    HELD = "the turn's clock does not run while no gateway is serving", None
+    HELD = "the turn's clock does not run while no player gets through", None
 
     DUPLICATE_START = "the turn has already started or ended", _IGNORE
     DUPLICATE = "the same or a newer event was already received", _IGNORE

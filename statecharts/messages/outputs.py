@@ -251,7 +251,7 @@ class SeatChanged(TurnOutput):
 
     trigger: Trigger
     """The cause: an input event, `deadline` (a timer expired), `outage` (the service or the
-    broker had failed) or `hold` (the player is absent, and no gateway is serving).
+    broker had failed) or `hold` (the player is absent, and no player gets through).
     """
 
     until: PublishedTime | None

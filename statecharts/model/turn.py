@@ -85,7 +85,7 @@ class Grace(Stored, frozen=True):
 
 
 class Hold(Stored, frozen=True):
-    """A period in which no gateway was serving (`model.impairment`). Its times are instants."""
+    """A period in which no player got through (`model.impairment`). Its times are instants."""
 
     start: int
     end: int

@@ -308,12 +308,20 @@ TIME_TO_RETURN = 15 * SECOND
 LONGEST_HOLD = 600 * SECOND
 
 
-def held_periods(start: int, downtimes: Sequence[tuple[int, float]]) -> list[tuple[int, float]]:
-    """Return when holds stop the clock of an absent player's turn, which starts at `start`.
+class Downtime(NamedTuple):
+    """A period in which no gateway has a player."""
 
-    Each downtime lasts from the last gateway's expiry until the next heartbeat of any gateway.
-    """
-    holds = [(down + HOLD_DELAY, up) for down, up in downtimes if down + HOLD_DELAY < up]
+    start: int
+    end: float
+    cause: str
+    """How the last players were lost: by an `expiry`, a `reset`, `together` or `singly`."""
+
+
+def held_periods(start: int, downtimes: Sequence[Downtime]) -> list[tuple[int, float]]:
+    """Return when holds stop the clock of an absent player's turn, which starts at `start`."""
+    delays = {"expiry": HOLD_DELAY, "reset": 0, "together": 0, "singly": math.inf}
+    holds = [(down + delays[cause], up) for down, up, cause in downtimes]
+    holds = [(begin, end) for begin, end in holds if begin < end]
     holds = [(begin, end) for begin, end in holds if end + TIME_TO_RETURN > start]
     if not holds:
         return []

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from statecharts.messages.outputs import DecisionMade, SeatChanged
-from tests.property.model import TIME_TO_RETURN, held_periods, run_clock, seconds
+from tests.property.model import TIME_TO_RETURN, Downtime, held_periods, run_clock, seconds
 from tests.support.holds import GATEWAY
 from tests.support.timelines import POLICIES, SESSION, START, TURN, ShardDriver, TimedEvent
 
@@ -17,11 +17,23 @@ from tests.support.timelines import POLICIES, SESSION, START, TURN, ShardDriver,
 NAMES = sorted(name for name, policy in POLICIES.by_name.items() if not policy.min_after_reconnect)
 # The fractions keep the gateways' changes apart from the deadlines.
 DOWN = st.sampled_from([1.01, 4.91, 5.11, 20.01, 70.01, 310.01, 590.01, 700.01])
-UP = st.sampled_from([2.5, 9.5, 14.5, 30.5, 100.5])
+UP = st.sampled_from([5.5, 9.5, 14.5, 30.5, 100.5])
+CAUSES = st.sampled_from(["expiry", "reset", "together", "singly"])
 
 
-def heartbeat(at, ttl, source):
-    return TimedEvent("gateway.heartbeat", at, {"ttl_seconds": ttl}, source=source)
+def heartbeat(at, ttl, source, **counts):
+    return TimedEvent("gateway.heartbeat", at, {"ttl_seconds": ttl, **counts}, source=source)
+
+
+def serve(source, start, end, cause):
+    """Return the events of a gateway that has players for a while."""
+    if cause == "expiry":
+        return [heartbeat(start, round(end - start, 2), source, players=2)]
+    serving = [heartbeat(at, 600, source, players=2) for at in (start, end - 0.1)]
+    if cause == "reset":
+        return [*serving, TimedEvent("gateway.reset", end, {"gateway": source}, source=source)]
+    counts = {"players": 0, "lost": 2 if cause == "together" else 1}
+    return serving + [heartbeat(end + 500 * n, 600, source, **counts) for n in range(10)]
 
 
 def play(policy, started, others, handovers=()):
@@ -53,7 +65,7 @@ def play(policy, started, others, handovers=()):
     policy=st.sampled_from(NAMES),
     start_share=st.sampled_from([None, 0.1, 0.9]),
     first=DOWN,
-    later=st.lists(st.tuples(UP, DOWN), max_size=4),
+    later=st.lists(st.tuples(UP, CAUSES, DOWN), max_size=4),
     stays_down=st.booleans(),
     handovers=st.lists(st.integers(1, 900), max_size=3),
 )
@@ -62,14 +74,15 @@ def test_turn_lasts_as_in_the_model(policy, start_share, first, later, stays_dow
     length = unheld.at - START - seconds(-5) - TIME_TO_RETURN
 
     others = []
-    downtimes = [(0, seconds(first))]
+    downtimes = [Downtime(0, seconds(first), "expiry")]
     now = first
-    for number, (up, down) in enumerate(later):
-        others.append(heartbeat(now, up, f"/g{number}"))
-        downtimes.append((seconds(round(now + up, 2)), seconds(round(now + up + down, 2))))
-        now = round(now + up + down, 2)
+    for number, (up, cause, down) in enumerate(later):
+        end = round(now + up, 2)
+        others += serve(f"/g{number}", now, end, cause)
+        now = round(end + down, 2)
+        downtimes.append(Downtime(seconds(end), seconds(now), cause))
     if stays_down:
-        downtimes[-1] = (downtimes[-1][0], math.inf)
+        downtimes[-1] = downtimes[-1]._replace(end=math.inf)
     else:
         others += [heartbeat(now + 500 * n, 600, "/last") for n in range(6)]
 

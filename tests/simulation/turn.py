@@ -270,6 +270,7 @@ class Site:
 
     async def _serve(self, gateway: Gateway) -> None:
         await gateway.start()
+        watch(gateway, "bystander").join("elsewhere", 1)  # Without a player, a hold would last.
         if self._now() < self._player.drops_at:
             self._watch(gateway, self._player.drops_at)
         elif self._now() >= self._player.returns_at:

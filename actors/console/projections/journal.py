@@ -25,6 +25,7 @@ from actors.broker.transport import (
 )
 from actors.console.projections.reader import StreamReader, read_stream
 from actors.shard import snapshots
+from actors.shard.holds import HoldState
 from actors.shard.snapshots import SeatKey, ShardSnapshot
 from actors.worker.journal import records
 from actors.worker.journal.reader import (
@@ -84,6 +85,11 @@ class ShardState:
     def outages(self) -> tuple[Interval, ...]:
         """The shard's latest outages, oldest first."""
         return self._metadata.outages
+
+    @property
+    def holds(self) -> HoldState:
+        """The shard's holds."""
+        return self._metadata.holds
 
     def context(self, table_id: str) -> ShardContext:
         """Return the table and shard data that a statechart step at this table may read."""

@@ -66,6 +66,7 @@ function renderSeatState({ state, presence }) {
 
 function renderDeadline(seat, deadline) {
   if (seat.paused) return "paused";
+  if (seat.held) return "on hold";
   return deadline ? renderCountdown(deadline, seat.as_of) : NO_VALUE;
 }
 

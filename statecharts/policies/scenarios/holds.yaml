@@ -1,4 +1,4 @@
-# No gateway is serving, and sockets that are lost just before a reset. The turn lasts 20 s.
+# No player gets through, and sockets that are lost just before a reset. The turn lasts 20 s.
 policy: adda52
 x-values:
   - &connect [-60, player.connected]

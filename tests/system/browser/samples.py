@@ -152,6 +152,7 @@ def seat(number: int, state: str = State.DISCONNECTION_GRACE, seconds_left: floa
         "presence": "connected" if state in {State.RETURNED, State.TIME_BANK} else "disconnected",
         "until": timestamp(until),
         "paused": False,
+        "held": False,
         "shadow": False,
         "pot_big_blinds": f"{3 + number * 0.5:g}",
         "to_call": "100",

@@ -21,6 +21,13 @@ async def test_countdown_uses_the_server_clock(tab: Tab, server: StubServer) -> 
     await expect(countdown).to_have_text(re.compile(r"^04:[45]\d\.\d$"))
 
 
+async def test_held_turn_has_no_countdown(tab: Tab, server: StubServer) -> None:
+    server.data.seats = [{**samples.seat(1), "held": True}]
+    page = await tab.open("/overview")
+    await expect(page.locator(f"{FIRST_ROW} .column-decision")).to_contain_text("on hold")
+    await expect(page.locator(f"{FIRST_ROW} .countdown")).to_have_count(0)
+
+
 async def test_urgent_countdown_does_not_shift_the_layout(tab: Tab, server: StubServer) -> None:
     server.data.seats = [samples.seat(1, seconds_left=300), samples.seat(2, seconds_left=400)]
     page = await tab.open("/overview")

@@ -17,7 +17,7 @@ import pytest
 from actors.broker.topology import EVENT_EXCHANGES
 from seatwarden_client import Engine, Gateway
 from seatwarden_client.testing import Seatwarden
-from tests.support.clients import betting_turn, run, until
+from tests.support.clients import betting_turn, run, until, watch
 from tests.support.rabbitmq.proxy import Proxy
 from tests.system.clients import careless_servers
 from tests.system.clients.test_node import NPM_OPTIONS, copy_package
@@ -137,7 +137,8 @@ CASES = [
 @pytest.mark.seatwarden(time_scale=1)
 @pytest.mark.parametrize(("server", "how", "players"), CASES)
 async def test_shutdown_stops_the_clock(seatwarden, start, engine, server, how, players):
-    async with Gateway(seatwarden.amqp_url):
+    async with Gateway(seatwarden.amqp_url) as other:
+        watch(other, "bystander").join("elsewhere", 1)
         site = await start(server)
         first, *_ = await seat_players(site, players)
         if how == "streaming":

@@ -195,14 +195,15 @@ tests:
       - {eval_time: 1m, alertname: HeartbeatsUnreadable}
       - {eval_time: 3m, alertname: HeartbeatsUnreadable}
 
-  - name: no gateway is serving for two minutes
+  - name: turns wait for two minutes of a longer hold
     interval: 1m
     input_series:
-      - {series: 'seatwarden_shards_on_hold{instance="w1"}', values: 0 4 4 0}
-      - {series: 'seatwarden_shards_on_hold{instance="w2"}', values: 0 4 0 0}
+      - {series: 'seatwarden_shards_on_hold{instance="w1"}', values: 4 4 4 4}
+      - {series: 'seatwarden_turns_on_hold{instance="w1"}', values: 0 4 4 0}
+      - {series: 'seatwarden_turns_on_hold{instance="w2"}', values: 0 4 0 0}
     promql_expr_test:
       - expr: count by (alertname, severity) (ALERTS{alertstate="firing", alertname=~"NoGateway.*"})
-        eval_time: 1m
+        eval_time: 2m
         exp_samples: [{labels: '{alertname="NoGatewayServing", severity="page"}', value: 1}]
     alert_rule_test:
       - {eval_time: 0m, alertname: NoGatewayServing}

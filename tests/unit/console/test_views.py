@@ -1,5 +1,6 @@
 """The data of the Overview and Statechart pages."""
 
+from actors.broker.slots import BROADCAST_KEY
 from actors.console import views
 from statecharts.base.time import SECOND
 from tests.support.console.client import Client, in_state, is_loaded
@@ -21,7 +22,7 @@ async def test_forecast_matches_the_later_decision(harness: WorkerHarness, conso
         "policy": "adda52", "since": "2026-03-01T12:00:00.000000Z", "state": "buffer",
         "presence": "disconnected",
         "until": "2026-03-01T12:00:23.000000Z", "paused": False, "pot_big_blinds": "1.5",
-        "to_call": "100", "shard": 0, "shadow": False,
+        "to_call": "100", "shard": 0, "shadow": False, "held": False,
         "pending": {
             "at": "2026-03-01T12:00:38.000000Z", "action": "fold", "rule": "grace-expired",
             "player_message": seat["pending"]["player_message"], "basis": "published",
@@ -223,3 +224,30 @@ def test_rule_without_a_clause_is_not_called_published() -> None:
 def test_rule_source() -> None:
     assert "I.ii.B" in views.describe_rule_source("published", "I.ii.B")
     assert "Assumption" in views.describe_rule_source("assumed")
+
+
+async def test_held_turn_is_shown_as_held_and_then_with_its_new_deadline(harness, console):
+    async def heartbeat(ttl):
+        data = {"ttl_seconds": ttl}
+        await harness.publish("gateway.heartbeat", data, key=BROADCAST_KEY, attributes=gateway)
+
+    async def banners():
+        return [item["label"] for item in (await console.get("/api/status")).json["problems"]]
+
+    gateway = {"source": "/gateway/1"}
+    await heartbeat(2.5)
+    session = {"player_id": "p1", "session_id": "s1"}
+    await harness.publish("player.connected", session, attributes=gateway)
+    await harness.start_turn()
+    await harness.advance(20)
+    await console.wait_for(lambda view: [seat["held"] for seat in view["seats"]] == [True])
+    assert "On hold" in await banners()
+
+    gateway = {"source": "/gateway/2"}
+    await heartbeat(600)
+    await harness.advance(1)
+    data = await console.wait_for(lambda view: not view["seats"][0]["held"])
+    assert "On hold" not in await banners()
+    await harness.advance(60)
+    [decision] = harness.payloads("decision.made")
+    assert decision["deadline"] == data["seats"][0]["pending"]["at"]

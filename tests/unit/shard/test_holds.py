@@ -1,4 +1,4 @@
-"""While no gateway is serving, the turns of absent players wait."""
+"""While no player can reach the room, the turns of absent players wait."""
 
 from dataclasses import replace
 from itertools import pairwise
@@ -192,14 +192,40 @@ def test_clock_that_is_set_back_changes_no_length() -> None:
     assert len(entries_of(driver.entries, "hold")) == 1
 
 
-@pytest.mark.parametrize(("acted", "expected"), [(8, UNHELD), (30, 30 + 15 + 43)])
-def test_action_shows_that_only_the_heartbeats_have_failed(acted: int, expected: int) -> None:
-    later = TimedEvent("turn.started", 200, {**TURN, "turn_id": "later"})
-    # A new session makes the gateway expire once more, which is no news.
-    tab = TimedEvent("player.connected", 100, NEW_SESSION, source=GATEWAY)
-    driver = in_order(CONNECTED, OTHER_CONNECTED, STARTED, CRASH, *other_turn(1, acted), tab, later)
-    assert decided(driver, "later") == 248
-    assert decided(driver) in (expected, expected + 15)  # It may be cut off from the new session.
+def held_periods(driver: ShardDriver) -> list[tuple[float, float]]:
+    changes = (item for item in driver.shard.steps if isinstance(item, HoldChange) and item.end)
+    return [((item.start - START) / SECOND, (item.end - START) / SECOND) for item in changes]
+
+
+@pytest.mark.parametrize(
+    ("events", "expected"),
+    [
+        (other_turn(1, 8), [(13, BACK_AT)]),
+        (other_turn(1, 30), [(10, 30), (35, BACK_AT)]),
+        (
+            [replace(OTHER_CONNECTED, seconds=30, source="/unknown", subject="t3/1")],
+            [(10, 30), (35, BACK_AT)],
+        ),
+    ],
+)
+def test_action_or_new_session_ends_the_hold_for_5_seconds(events, expected) -> None:
+    driver = in_order(CONNECTED, OTHER_CONNECTED, STARTED, CRASH, gateway_back(), *events)
+    assert held_periods(driver) == expected
+
+
+def idle(at: float, lost: int) -> TimedEvent:
+    data = {"ttl_seconds": 2.5 if at < 5 else 600, "players": 0, "lost": lost}
+    return TimedEvent("gateway.heartbeat", at, data, source=GATEWAY)
+
+
+@pytest.mark.parametrize(("lost", "expected"), [(0, []), (1, []), (2, [(3, BACK_AT)])])
+def test_reported_loss_of_two_players_holds_at_once(lost, expected) -> None:
+    driver = in_order(CONNECTED, STARTED, CRASH, idle(3, lost), idle(5, lost), gateway_back())
+    assert held_periods(driver) == expected
+
+
+def test_short_freeze_of_a_gateway_that_has_emptied_causes_no_hold() -> None:
+    assert held_periods(in_order(CONNECTED, STARTED, CRASH, idle(3, 1), idle(8, 1))) == []
 
 
 @pytest.mark.parametrize(
@@ -232,21 +258,11 @@ def test_action_for_a_player_who_had_gone_does_not_end_the_hold(reason: str | No
     assert decided(driver) == decided(held_turn())
 
 
-def test_real_shutdown_after_lost_heartbeats_causes_a_hold() -> None:
-    reset = TimedEvent("gateway.reset", 20, {"gateway": GATEWAY}, source=GATEWAY)
-    started = TimedEvent("turn.started", 40, TURN)
-    driver = in_order(
-        CONNECTED, OTHER_CONNECTED, CRASH, *other_turn(1, 8), reset, started, gateway_back()
-    )
-    assert decided(driver) == BACK_AT + 15 + 48
-
-
 def test_action_through_a_draining_server_only_postpones_the_hold() -> None:
     reset = TimedEvent("gateway.reset", 3, {"gateway": GATEWAY}, source=GATEWAY)
     events = [CONNECTED, OTHER_CONNECTED, STARTED, CRASH, reset, gateway_back()]
     driver = in_order(*events, *other_turn(1, 8))
-    [entry] = entries_of(driver.entries, "hold")
-    assert (seconds(entry["start"]), seconds(entry["end"])) == (13, BACK_AT + 15)
+    assert held_periods(driver) == [(3, 8), (13, BACK_AT)]
 
 
 def test_duplicate_event_announces_nothing() -> None:
@@ -257,7 +273,7 @@ def test_duplicate_event_announces_nothing() -> None:
 
 def test_no_hold_while_the_worker_cannot_read_heartbeats() -> None:
     driver = ShardDriver()
-    driver.shard.holds.reads_heartbeats = False
+    driver.shard.apply_heartbeat_status(is_readable=False)
     assert decided(driver.send(CONNECTED, STARTED, CRASH).finish()) == UNHELD
 
 

@@ -5,6 +5,7 @@ from structlog.testing import capture_logs
 from actors.broker.slots import BROADCAST_KEY
 from actors.worker.health import _collect
 from tests.support.workers import running_worker
+from tests.unit.worker.test_upgrades import JOURNALS, load, read_recording
 
 GATEWAY = {"source": "/gateway/1"}
 
@@ -26,6 +27,7 @@ async def test_hold_is_logged_and_counted_once_and_survives_a_restart():
             await harness.start_turn()
             await harness.advance(70)
             assert (shards_on_hold(harness), harness.worker.counts["held_turns"]) == (1, 1)
+            assert _collect(harness.worker).get_sample_value("seatwarden_turns_on_hold") == 1
 
             await harness.kill()
             harness.start()
@@ -37,3 +39,22 @@ async def test_hold_is_logged_and_counted_once_and_survives_a_restart():
             assert (shards_on_hold(harness), len(harness.decisions())) == (0, 1)
     events = [line["event"] for line in log if line["event"].startswith("hold_")]
     assert events == ["hold_started", "hold_ended"]
+
+
+async def test_hold_that_an_earlier_release_began_lasts_until_a_player_gets_through():
+    async def heartbeat(players):
+        data = {"ttl_seconds": 600, "players": players}
+        attributes = {"source": "/gateway/2"}
+        await harness.publish("gateway.heartbeat", data, key=BROADCAST_KEY, attributes=attributes)
+
+    harness = await load(read_recording(JOURNALS / "holds" / "2.0.0.jsonl"))
+    await harness.advance(10)
+    harness.restart()
+    await harness.advance(1)
+    await heartbeat(players=0)
+    await harness.advance(90)
+    assert (shards_on_hold(harness), harness.decisions()) == (1, [])
+    await heartbeat(players=1)
+    await harness.advance(70)
+    assert (shards_on_hold(harness), len(harness.decisions())) == (0, 1)
+    await harness.stop()

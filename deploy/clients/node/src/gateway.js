@@ -29,7 +29,6 @@ const MASS_LOSS =
 export class Gateway extends Client {
   #sessions = new Set(); // The open sessions, and those that closed within about SYNC_MS.
   #isFirstPing = true;
-  _isReachable = true; // False from a mass loss until a pong or a new socket shows that players get through.
 
   constructor(url, options) {
     super('gateway', url, options);
@@ -45,7 +44,6 @@ export class Gateway extends Client {
     const { maxBytesPerSecond } = checkCall('watch', { player_id }, options);
     const session = new Session(player_id, pingOrSocket, this, { intervalMs: this.#intervalMs, maxBytesPerSecond });
     this.#sessions.add(session);
-    if (session.isAlive) this._isReachable = true;
     return session;
   }
 
@@ -85,13 +83,6 @@ export class Gateway extends Client {
       const connection = await this._connected();
       if (this._isClosing) return;
 
-      // Without heartbeats the gateway expires. If no other gateway is serving, the service then holds the turns
-      // until the players can return.
-      if (!this._isReachable) {
-        await this._sleep(this.#intervalMs);
-        continue;
-      }
-
       if (connection !== previousConnection || hasGap()) {
         await this.#restate();
         if (this._isClosing) return;
@@ -102,7 +93,7 @@ export class Gateway extends Client {
         routingKey = 'all';
       }
 
-      const heartbeat = { ttl_seconds: ttlMs / 1000, batch_changes: true };
+      const heartbeat = { ttl_seconds: ttlMs / 1000, batch_changes: true, ...this._losses.countForHeartbeat() };
       const isConfirmed = await this._publishOnce('gateway.heartbeat', heartbeat, { routingKey });
       if (isConfirmed && !hasGap()) {
         confirmedAt = performance.now();

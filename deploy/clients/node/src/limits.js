@@ -2,7 +2,12 @@
 import { checkCall } from './validation.js';
 
 const MAX_BYTES_PER_SECOND = 16_384;
-const BURST_SECONDS = 2; // How many seconds' worth of bytes may arrive at once, as when an app resends its actions.
+// How many seconds' worth of bytes may arrive at once. That leaves room for one message of 100 KB, or for what an
+// honest app sends during a stall of the gateway.
+const BURST_SECONDS = 8;
+
+/** The TCP sockets and Engine.IO connections that `limitFloods` has dropped. Only a session knows their players. */
+export const flooders = new WeakSet();
 
 export function limitFloods(http, io, options) {
   const { maxBytesPerSecond } = checkCall('limitFloods', {}, options);
@@ -17,12 +22,18 @@ export function limitFloods(http, io, options) {
   });
 
   http.on('upgrade', (request, tcp) => {
-    const count = limitRate(maxBytesPerSecond, () => tcp.destroy());
+    const count = limitRate(maxBytesPerSecond, () => {
+      flooders.add(tcp);
+      tcp.destroy();
+    });
     tcp.on('data', ({ length }) => count(length));
   });
 
   io.engine.on('connection', (conn) => {
-    const count = limitRate(maxBytesPerSecond, () => conn.close(true));
+    const count = limitRate(maxBytesPerSecond, () => {
+      flooders.add(conn);
+      conn.close(true);
+    });
     conn.on('packet', (packet) => count(packetBytes(packet))); // For long polling.
     // Drop a player who has stopped reading. A burst, as in a recovery, drains within seconds.
     let drainBy = Infinity;

@@ -17,6 +17,7 @@ const CHOSEN_REASONS = ['closed', 'background', 'kicked', 'left'];
 export class MassLossDetector {
   #present = new Map(); // By player, the sessions that are alive and have a seat.
   #lostAt = new Map(); // When each recently lost player was lost, unless they have returned. The earliest is first.
+  #arrived = new Set(); // The players who have connected since the last heartbeat.
   #detectedAt = -Infinity;
   #windowMs;
   #cooldownMs;
@@ -26,9 +27,11 @@ export class MassLossDetector {
     this.#cooldownMs = COOLDOWN_MS / timeScale;
   }
 
-  /** Whether a mass loss is so recent that its last sockets may still be failing. */
-  get isUnderWay() {
-    return performance.now() < this.#detectedAt + this.#windowMs;
+  /** Return the next heartbeat's `players` and `lost`. */
+  countForHeartbeat() {
+    const players = this.#present.size + this.#arrived.difference(this.#present).size;
+    this.#arrived.clear();
+    return players ? { players } : { players, lost: this.#lostAt.size };
   }
 
   /** Record that a session is alive and has a seat. */
@@ -36,6 +39,7 @@ export class MassLossDetector {
     if (!this.#present.has(playerId)) this.#present.set(playerId, new Set());
     this.#present.get(playerId).add(session);
     this.#lostAt.delete(playerId);
+    this.#arrived.add(playerId);
   }
 
   /** Record that a session is lost or has no seat. Return whether that makes a mass loss. */

@@ -171,6 +171,7 @@ test('watch drops a ws socket that floods, but not one that resends its actions 
   gateway.watch('p1', socket).join('t1', 1);
 
   for (let click = 0; click < 50; click++) player.send('x'.repeat(400));
+  player.send('x'.repeat(100_000));
   player.ping();
   await once(player, 'pong');
   for (let pong = 0; pong < 5000; pong++) player.pong(Buffer.alloc(100));
@@ -178,3 +179,27 @@ test('watch drops a ws socket that floods, but not one that resends its actions 
   const disconnect = queue.mock.calls.findLast(({ arguments: [type] }) => type === 'player.disconnected');
   assert.equal(disconnect.arguments[1].reason, 'kicked');
 });
+
+for (const transport of ['polling', 'websocket']) {
+  test(`the log names a player whom limitFloods drops over ${transport}`, async (t) => {
+    const logger = { warn: t.mock.fn(), error() {} };
+    const gateway = await new Gateway('amqp://127.0.0.1:1', { logger }).start();
+    gateway._connected = async () => ({ send() {} });
+    t.after(async () => {
+      await gateway.close();
+      delete gateway._connected;
+    });
+    const { server, url } = await serve(t);
+    const player = io(url, { transports: [transport], forceNew: true, reconnection: false });
+    t.after(() => player.close());
+    const [[socket]] = await Promise.all([once(server, 'connection'), once(player, 'connect')]);
+    gateway.watch('flooder', socket, { maxBytesPerSecond: Infinity });
+
+    player.emit('note', 'x'.repeat(100_000));
+    await once(socket, 'note');
+    player.emit('note', 'x'.repeat(100_000));
+    await once(socket, 'disconnect');
+    const lines = logger.warn.mock.calls.map((call) => call.arguments.join());
+    assert.equal(lines.filter((line) => line.includes('flooder')).length, 1);
+  });
+}

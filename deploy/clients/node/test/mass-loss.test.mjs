@@ -20,3 +20,13 @@ for (const { name, steps, detected } of JSON.parse(readFileSync(new URL('mass-lo
     assert.deepEqual(found, detected);
   });
 }
+
+test('a heartbeat counts the players, or else those who were lost together', () => {
+  const detector = new MassLossDetector(1);
+  for (const player of ['p1', 'p2', 'p3']) detector.add(player, 'a');
+  detector.remove('p3', 'a', 'closed');
+  assert.deepEqual(detector.countForHeartbeat(), { players: 3 });
+  assert.deepEqual(detector.countForHeartbeat(), { players: 2 });
+  for (const player of ['p1', 'p2']) detector.remove(player, 'a');
+  assert.deepEqual(detector.countForHeartbeat(), { players: 0, lost: 2 });
+});

@@ -31,16 +31,21 @@ class MassLossDetector:
         self._lost_at: OrderedDict[str, float] = OrderedDict()
         """When each recently lost player was lost, unless they have returned. Earliest first."""
         self._detected_at = -math.inf
+        self._arrived: set[str] = set()
+        """The players who have connected since the last heartbeat."""
 
-    @property
-    def is_under_way(self) -> bool:
-        """Whether a mass loss is so recent that its last sockets may still be failing."""
-        return monotonic() < self._detected_at + self._window
+    def count_for_heartbeat(self) -> tuple[int, int | None]:
+        """Return the next heartbeat's `players` and `lost`."""
+        visitors = [player_id for player_id in self._arrived if player_id not in self._present]
+        self._arrived.clear()
+        players = len(self._present) + len(visitors)
+        return players, None if players else len(self._lost_at)
 
     def add(self, player_id: str, session: object) -> None:
         """Record that a session is alive and has a seat."""
         self._present.setdefault(player_id, set()).add(session)
         self._lost_at.pop(player_id, None)
+        self._arrived.add(player_id)
 
     def remove(self, player_id: str, session: object, reason: str | None) -> bool:
         """Record that a session is lost or has no seat. Return whether that makes a mass loss."""

@@ -10,10 +10,11 @@ from seatwarden_client._clock import monotonic
 from seatwarden_client._log import log
 
 MAX_BYTES_PER_SECOND = 16_384
-BURST_SECONDS = 2
-"""How many seconds' worth of bytes may arrive at once, as when an app resends its actions.
+BURST_SECONDS = 8
+"""How many seconds' worth of bytes may arrive at once.
 
-With more, one player could freeze a gateway by sending a burst on many sockets together.
+That leaves room for one message of 100 KB, or for what an honest app sends during a stall of the
+gateway. With more, one player could freeze a gateway by sending a burst on many sockets together.
 """
 MAX_UNSENT_BYTES = 2**20
 
@@ -24,10 +25,12 @@ class ByteBudget:
     It counts bytes and not messages, because WebSocket control frames never reach a handler.
 
     Attributes:
+        sender: Who the log blames.
         is_exceeded: Whether the socket has ever sent too much.
     """
 
-    def __init__(self, bytes_per_second: float) -> None:
+    def __init__(self, bytes_per_second: float, sender: str) -> None:
+        self.sender = sender
         self.is_exceeded = False
         self._rate = bytes_per_second
         self._seconds_left: float = BURST_SECONDS
@@ -43,7 +46,7 @@ class ByteBudget:
         self._counted_at = now
         if self._seconds_left < 0:
             self.is_exceeded = True
-            log.warning("dropped a socket that sent over %g bytes a second", self._rate)
+            log.warning("dropped %s for sending over %g bytes a second", self.sender, self._rate)
         return not self.is_exceeded
 
 
@@ -54,7 +57,7 @@ class FloodLimit(asyncio.Protocol):
     `class Connection(FloodLimit, ServerConnection)` for the `websockets` package.
 
     Attributes:
-        max_bytes_per_second: The limit, which a subclass may change. A socket may send 2 seconds'
+        max_bytes_per_second: The limit, which a subclass may change. A socket may send 8 seconds'
             worth at once.
     """
 
@@ -62,7 +65,8 @@ class FloodLimit(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Leave room for a burst of 1 MiB of messages to a healthy player."""
-        self.__budget = ByteBudget(self.max_bytes_per_second)
+        address = transport.get_extra_info("peername")
+        self._flood_budget = ByteBudget(self.max_bytes_per_second, f"the socket from {address}")
         self.__transport: asyncio.Transport = transport  # type: ignore[assignment]
         super().connection_made(transport)
         self.__transport.set_write_buffer_limits(MAX_UNSENT_BYTES)
@@ -73,7 +77,7 @@ class FloodLimit(asyncio.Protocol):
 
     def data_received(self, data: bytes) -> None:
         """Pass the data on, or else drop the socket."""
-        if self.__budget.spend(len(data)):
+        if self._flood_budget.spend(len(data)):
             super().data_received(data)
         else:
             self.__transport.abort()
