@@ -9,17 +9,15 @@ from actors.broker.transport import TransportError
 from actors.embedded import AmqpChannel, LoopClock
 from seatwarden_client._clock import Clock, use_clock
 from seatwarden_client._connection import Link, use_broker
-from statecharts.base.time import SECOND
-from tests.simulation.loop import PROCESS, SimLoop
+from tests.simulation.loop import PROCESS
 from tests.simulation.network import SimTransport
 
 EPOCH = datetime(2026, 3, 1, 12, tzinfo=UTC)
-"""The date at the loop's time zero."""
 
 
 @contextmanager
-def simulated_clients(loop: SimLoop, transports: Mapping[str, SimTransport]) -> Iterator[None]:
-    """Make each client use the loop's time, and the transport of the process that it runs in."""
+def simulated_clients(transports: Mapping[str, SimTransport], clock: LoopClock) -> Iterator[None]:
+    """Make each client use a clock, and the transport of the process that it runs in."""
 
     @asynccontextmanager
     async def open_link(url, *_):
@@ -35,6 +33,5 @@ def simulated_clients(loop: SimLoop, transports: Mapping[str, SimTransport]) -> 
                 link.fail(None)
 
     random.seed(0)  # The jitter of reconnects.
-    clock = LoopClock(loop, int(EPOCH.timestamp()) * SECOND)
     with use_clock(Clock(clock.monotonic, clock.utc_now)), use_broker(open_link):
         yield

@@ -43,7 +43,6 @@ TABLE = "t1"
 ENGINE = "engine"
 LATENCY_SECONDS = 0.002
 RAMP_SECONDS = 5
-SETUP_SECONDS = 6
 TURN_SECONDS = 20
 
 
@@ -116,17 +115,22 @@ class Played:
 
 def to_seconds(date: datetime) -> float:
     """Convert a date on the simulation's clock."""
-    return (date - EPOCH).total_seconds() - SETUP_SECONDS
+    return (date - EPOCH).total_seconds()
 
 
 class Site:
     """A broker, a worker, an engine and a gateway with one player."""
 
+    setup_seconds = 6
+    """How long before the turn the processes start."""
+    policies = POLICIES
+    options = Options(shards=1)
+
     def __init__(self, loop: SimLoop, player: Player) -> None:
         self.transports: dict[str, SimTransport] = {}
         self._loop = loop
         self._player = player
-        self._clock = LoopClock(loop, int(EPOCH.timestamp()) * SECOND)
+        self._clock = LoopClock(loop, (int(EPOCH.timestamp()) - self.setup_seconds) * SECOND)
         self._broker = SimBroker(self._clock, lag=None)
         self._engine = Engine(URL)
         self._worker = ""
@@ -139,10 +143,7 @@ class Site:
         self, event: BettingTurn, faults: Sequence[Fault], link: SlowLink | None
     ) -> Played:
         """Start the processes, and then the turn."""
-        self._start_worker()
-        await asyncio.sleep(1.5)
-        await self._run(self._add_process(ENGINE), self._engine.start())
-        self._start_gateway()
+        await self._start_processes()
         await asyncio.sleep(-self._now())
         async with asyncio.timeout(600), asyncio.TaskGroup() as group:
             tasks = [group.create_task(self._schedule(fault)) for fault in faults]
@@ -198,8 +199,7 @@ class Site:
             case Kind.GATEWAY_STALL:
                 await self._stall(gateway_process, seconds)
             case Kind.LINK_STALL:
-                self._set_link(is_stalled=True)
-                await self._repair("link", seconds, lambda: self._set_link(is_stalled=False))
+                await self._stall_link(ENGINE, seconds)
             case Kind.ENGINE_STALL:
                 await self._stall(ENGINE, seconds)
             case Kind.SLOW_WORKER:
@@ -249,19 +249,30 @@ class Site:
             connection.sever(deliver_sent=True)
             self._broker.cut(connection, "killed")
 
-    def _set_link(self, *, is_stalled: bool) -> None:
-        self.transports[ENGINE].is_partitioned = is_stalled
-        for connection in self.transports[ENGINE].connections:
-            (connection.stall if is_stalled else connection.resume)()
+    async def _stall_link(self, process: str, seconds: float) -> None:
+        def set_link(*, is_stalled: bool) -> None:
+            self.transports[process].is_partitioned = is_stalled
+            for connection in self.transports[process].connections:
+                (connection.stall if is_stalled else connection.resume)()
+
+        set_link(is_stalled=True)
+        await self._repair(f"{process} link", seconds, lambda: set_link(is_stalled=False))
 
     # -- Processes
+
+    async def _start_processes(self) -> None:
+        self._start_worker()
+        await asyncio.sleep(1.5)
+        await self._run(self._add_process(ENGINE), self._engine.start())
+        self._start_gateway()
 
     def _start_worker(self) -> None:
         name = self._worker = self._add_process(f"worker-{len(self.transports)}")
         quiet = structlog.make_filtering_bound_logger(logging.CRITICAL)
         log = structlog.wrap_logger(None, wrapper_class=quiet)
-        worker = Worker(self.transports[name], POLICIES, self._clock, Options(shards=1), log, name)
-        self._run(name, worker.run(asyncio.Event()))
+        transport = self.transports[name]
+        self._service = Worker(transport, self.policies, self._clock, self.options, log, name)
+        self._run(name, self._service.run(asyncio.Event()))
 
     def _start_gateway(self) -> None:
         name = self._add_process(f"gateway-{len(self.transports)}")
@@ -294,7 +305,7 @@ class Site:
         return self._loop.create_task(coroutine, context=process_context(process))
 
     def _now(self) -> float:
-        return self._loop.time() - SETUP_SECONDS
+        return self._loop.time() - self.setup_seconds
 
 
 def play(
@@ -311,12 +322,17 @@ def play(
         to_call=100, contributed=50, pots=[450], big_blind=100,
         time_bank_seconds=player.bank_seconds, connected=True,
     ).model_copy(update=fields)  # fmt: skip
+    return simulate(lambda loop: Site(loop, player), lambda site: site.play(event, faults, link))
+
+
+def simulate(create_site, run):
+    """Run a coroutine with a new site in a new loop, and return its result."""
     with closing(SimLoop(random.Random(0), fifo=True, max_steps=600_000)) as loop:
-        site = Site(loop, player)
-        with simulated_clients(loop, site.transports):
+        site = create_site(loop)
+        with simulated_clients(site.transports, site._clock):
             try:
-                played = loop.run_until_complete(site.play(event, faults, link))
+                result = loop.run_until_complete(run(site))
                 assert loop.problems == []
             finally:
                 loop.cancel_all()
-    return played
+    return result

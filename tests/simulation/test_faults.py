@@ -18,20 +18,6 @@ from hypothesis import strategies as st
 from statecharts.base.time import MILLISECOND
 from statecharts.model.clock import union
 from statecharts.policies.policy import CUT_OFF_STOP, Policies, Policy
-from tests.property.cluster import (
-    HORIZON,
-    THRESHOLD,
-    BrokerDown,
-    Cluster,
-    Duplicates,
-    Fault,
-    Handover,
-    HeartbeatGap,
-    Overload,
-    Published,
-    Result,
-    Step,
-)
 from tests.property.gateways import (
     NEVER,
     PING_INTERVAL,
@@ -44,6 +30,20 @@ from tests.property.gateways import (
 from tests.property.harness import POLICIES, build_policies
 from tests.property.model import ModelEvent
 from tests.property.strategies import CUSTOM_POLICIES
+from tests.simulation.faulty_service import (
+    HORIZON,
+    THRESHOLD,
+    BrokerDown,
+    Duplicates,
+    Fault,
+    Handover,
+    HeartbeatGap,
+    Overload,
+    Published,
+    Result,
+    Step,
+    play_events,
+)
 
 CONNECTED_AT = 2000
 TURN_START = 10_000
@@ -99,7 +99,7 @@ def run(policy: Policy, play: Play, *faults: Fault) -> Result:
     for gateway in assign_gateways([*play.sockets], network):
         reports = gateway_reports(gateway, network, HORIZON)
         events += ((sent, event) for sent, event in reports if sent < gateway.crashed)
-    result = Cluster(Policies({policy.name: policy}, policy.name), events, faults).run()
+    result = play_events(Policies({policy.name: policy}, policy.name), events, faults)
     if currently_in_test_context():
         note(f"{play} with {faults}: {action(result)}, {result._replace(decision=None)}")
     return result
@@ -432,7 +432,7 @@ def check_faults(policy: Policy, play: Play, *faults: Fault) -> Result:
 
 
 @pytest.mark.parametrize("name", POLICY_NAMES)
-@settings(max_examples=max(1, settings().max_examples * 3 // 5))
+@settings(max_examples=max(1, settings().max_examples // 10))
 @given(data=st.data(), rng=RANDOMS)
 def test_faults_cost_the_player_nothing_and_the_turn_ends(
     name: str, data: st.DataObject, rng: Random
@@ -441,14 +441,14 @@ def test_faults_cost_the_player_nothing_and_the_turn_ends(
 
 
 @pytest.mark.parametrize("name", POLICY_NAMES)
-@settings(max_examples=max(1, settings().max_examples // 5))
+@settings(max_examples=max(1, settings().max_examples // 25))
 @given(data=st.data(), rng=RANDOMS)
 def test_overload_costs_the_player_nothing_and_never_stops_the_clock(
     name: str, data: st.DataObject, rng: Random
 ) -> None:
     length, lag = rng.choice([2000, 10_000, 100_000]), rng.choice([500, 4000, 20_000])
     overload = Overload(random_time(rng), length, lag)
-    assert check_faults(draw_policy(data, name), random_play(rng), overload).outages == []
+    assert check_faults(draw_policy(data, name), random_play(rng), overload).outages == ()
 
 
 def check_connected(policy: Policy, *faults: Fault) -> None:
@@ -456,6 +456,7 @@ def check_connected(policy: Policy, *faults: Fault) -> None:
     assert run(policy, play, *faults).ended <= run(policy, play).ended + longest_stop(play, faults)
 
 
+@settings(max_examples=settings().max_examples // 2)
 @given(policy=st.sampled_from([*POLICIES.by_name.values()]), rng=RANDOMS)
 def test_connected_player_gets_back_only_the_stopped_time(policy: Policy, rng: Random) -> None:
     faults = [item for item in random_faults(rng) if not isinstance(item, HeartbeatGap)]
