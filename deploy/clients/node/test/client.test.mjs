@@ -646,7 +646,7 @@ test('closing the gateway is reported as a reset, without disconnects', async ()
   assert.deepEqual([sent('gateway.reset').length, sent('player.disconnected')], [1, []]);
 });
 
-test('a mass loss is reported at once, and stops the heartbeats until a socket is alive', async () => {
+test('a mass loss is reported at once, and the heartbeats count the players', async () => {
   const gateway = await startGateway();
   await until(() => keys.includes('heartbeat'));
   const sessions = Array.from({ length: 12 }, (_, number) => watch(gateway, `p${number}`));
@@ -658,11 +658,11 @@ test('a mass loss is reported at once, and stops the heartbeats until a socket i
   await sleep(2500);
   // The reset follows the 11th loss, and ends the 12th session.
   assert.deepEqual([sent('player.disconnected').length, sent('player.connected')], [11, []]);
-  const [{ time }] = sent('gateway.reset');
-  const later = () => sent('gateway.heartbeat').filter((event) => event.time > time).length;
-  assert.ok(later() <= 1); // One may have been on its way.
-  watch(gateway, 'p0');
-  await until(() => later() > 1);
+  const latest = () => sent('gateway.heartbeat').at(-1)?.data;
+  await until(() => latest()?.players === 0);
+  assert.equal(latest().lost, 12);
+  watch(gateway, 'p0').join(table_id, 0);
+  await until(() => latest().players === 1);
 });
 
 test('a socket that survives a mass loss is reported again at its next pong', async () => {
