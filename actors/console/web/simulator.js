@@ -1,6 +1,6 @@
 /* The Simulator page: run a turn from a form, or a scenario file, and show the outcome. */
 
-import { followAddress, navigate, saveDraft } from "./address.js";
+import { followAddress, navigate, readAddress, saveDraft } from "./address.js";
 import { get, post } from "./api.js";
 import { announce } from "./banner.js";
 import { renderCopyButton, renderNotice } from "./components.js";
@@ -21,6 +21,8 @@ const resultView = new View(byId("result"), {
 function showResult({ runs, scenario }) {
   setChildren(
     byId("result"),
+    readAddress().has("scenario") &&
+      renderNotice("info", "This is the result of the scenario file, not of the form."),
     runs.map((run) => renderRun(run, runs.length > 1)),
     renderScenario(scenario),
   );

@@ -59,6 +59,7 @@ function buildModel(entries, connection, start) {
     ...model,
     range,
     states: findStateIntervals(model.transitions, range.end),
+    pauses: findPauses(model.transitions, range.end),
     connections: connection
       .map(({ presence, since, until }) => ({
         presence,
@@ -70,7 +71,8 @@ function buildModel(entries, connection, start) {
 }
 
 /** Choose the visible time range. It excludes events long before or after the turn, which would
-    squeeze the turn into a small part of the width. Such events are drawn at the edge. */
+    squeeze the turn into a small part of the width. Such events are drawn at the edge, and
+    their labels give their time. */
 function chooseRange({ events, transitions, outages, decision }) {
   const turnTimes = [
     0,
@@ -86,7 +88,7 @@ function chooseRange({ events, transitions, outages, decision }) {
   ];
   const duration = Math.max(1000, ...turnTimes);
   const maxLead = 0.3 * duration;
-  const maxTail = Math.max(5000, 0.25 * duration);
+  const maxTail = Math.max(5000, duration);
   const start = Math.max(Math.min(...allTimes), -maxLead);
   const end = clamp(Math.max(...allTimes), duration, duration + maxTail);
   const padding = 0.02 * (end - start);
@@ -104,6 +106,18 @@ function findStateIntervals(transitions, end) {
   return intervals.filter(({ state }) => state !== "idle");
 }
 
+/** Return the periods in which an open turn had no deadline, because its table was paused. */
+function findPauses(transitions, end) {
+  const pauses = [];
+  for (const { at, to, until } of transitions) {
+    const isPaused = until === null && to !== "idle" && to !== "auto_action";
+    const current = pauses.find((pause) => pause.end === end);
+    if (current && !isPaused) current.end = at;
+    if (!current && isPaused) pauses.push({ start: at, end });
+  }
+  return pauses;
+}
+
 const clamp = (value, minimum, maximum) => Math.min(Math.max(value, minimum), maximum);
 
 // Drawing
@@ -112,7 +126,11 @@ function draw(model, width) {
   const { start, end } = model.range;
   const toX = (time) =>
     MARGIN + ((width - 2 * MARGIN) * (clamp(time, start, end) - start)) / (end - start);
-  const events = layOutMarkers(model.events.map(labelEvent), toX, width);
+  const labelled = model.events.map(labelEvent).map((event) => {
+    if (start <= event.at && event.at <= end) return event;
+    return { ...event, label: `${event.label} (off the scale: ${formatDuration(event.at)})` };
+  });
+  const events = layOutMarkers(labelled, toX, width);
   const deadlines = layOutMarkers(listDeadlines(model), toX, width);
   const deadlinesTop = LANE_TOP.events + measureRows(events) + 44;
   const height = deadlinesTop + measureRows(deadlines) + MARGIN;
@@ -164,12 +182,15 @@ function drawAxis({ start, end }, toX, width, height) {
   return ticks;
 }
 
-function drawStates({ states, stops, holds, outages }, toX) {
+function drawStates({ states, pauses, stops, holds, outages }, toX) {
   const top = LANE_TOP.state;
   const turnEnd = states.at(-1)?.end ?? Infinity;
   return [
     states.map(({ state, start, end }) =>
       drawBand(formatState(state), `state-${state}`, toX(start), toX(end), top),
+    ),
+    pauses.map(({ start, end }) =>
+      drawBand("paused", "outage", toX(start), toX(end), top, true),
     ),
     stops.map(({ start, stop_ms: length }) => {
       const holdStarts = holds.map((hold) => hold.start).filter((time) => time > start);

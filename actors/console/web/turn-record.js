@@ -53,17 +53,7 @@ export function renderTurn(turn, headingTag = "h2") {
   const start = turn.started_at ?? record.started_at;
   const atDeadline = decision && turn.connection.findLast(({ since }) => since < decision.deadline);
   const severity = decision?.late_ms > LATE_MS ? "error" : "info";
-  const diagramContainer = el("div", {
-    class: "diagram",
-    tabindex: 0,
-    role: "region",
-    "aria-label": "Statechart path",
-  });
-  const diagramView = createDiagramView(diagramContainer, (diagram) => {
-    diagram.showPath(entries.filter((entry) => entry.kind === "transition"));
-    diagram.showDecision(turn.decision_row);
-  });
-  diagramView.open(record.policy?.digest);
+  const transitions = entries.filter((entry) => entry.kind === "transition");
   return [
     el("div", { class: "outcome" }, renderNotice(severity, headline, reasons)),
     renderProperties({
@@ -89,7 +79,23 @@ export function renderTurn(turn, headingTag = "h2") {
     renderEntries(entries, Date.parse(start)),
     record.omitted_entries > 0 &&
       el("p", { class: "muted" }, `Entries omitted from the middle: ${record.omitted_entries}`),
-    el(headingTag, {}, "Statechart path"),
+    transitions.length > 0 && [el(headingTag, {}, "Statechart path"), renderPath(turn, transitions)],
+  ];
+}
+
+function renderPath(turn, transitions) {
+  const diagramContainer = el("div", {
+    class: "diagram",
+    tabindex: 0,
+    role: "region",
+    "aria-label": "Statechart path",
+  });
+  const diagramView = createDiagramView(diagramContainer, (diagram) => {
+    diagram.showPath(transitions);
+    diagram.showDecision(turn.decision_row);
+  });
+  diagramView.open(turn.record.policy?.digest);
+  return [
     el(
       "p",
       { class: "muted" },

@@ -221,6 +221,7 @@ async def test_edit_of_the_form_keeps_the_scenario_file(tab: Tab) -> None:
     await page.reload()
     await expect(page.get_by_label("Scenario YAML")).to_have_value(text)
     await expect(page.get_by_label("Format")).to_have_value("tournament")
+    await tab.expect_text("#result", "result of the scenario file")
 
 
 async def test_deadline_that_was_not_reached_stands_at_its_time(tab: Tab) -> None:
@@ -232,3 +233,38 @@ async def test_deadline_that_was_not_reached_stands_at_its_time(tab: Tab) -> Non
     ticks = page.locator(".timeline svg > text", has_text=re.compile("^20 s$"))
     assert float(deadline) == pytest.approx(float(await ticks.get_attribute("x")), abs=10)
     await tab.check_layout("simulator-acted")
+
+
+async def test_pause_and_late_reconnect_are_drawn_at_their_times(tab: Tab) -> None:
+    async def find_tick(seconds: int) -> float:
+        tick = page.locator(".timeline svg > text", has_text=re.compile(f"^{seconds} s$"))
+        return float(await tick.get_attribute("x"))
+
+    page = await open_form(tab)
+    await add_event(page, "10", "Table is paused")
+    await add_event(page, "20", "Table is resumed")
+    await add_event(page, "80", "Player reconnects")
+    await simulate(page)
+    pause = page.locator(".timeline .band", has_text="paused").locator("rect").first
+    left = float(await pause.get_attribute("x"))
+    right = left + float(await pause.get_attribute("width"))
+    assert (left, right) == pytest.approx((await find_tick(10), await find_tick(20)), abs=1)
+    reconnect = page.locator(
+        ".timeline .event", has_text=re.compile("connect.* at (80|1 min 20) s")
+    )
+    position = float(await reconnect.locator("circle").last.get_attribute("cx"))
+    assert position == pytest.approx(await find_tick(80), abs=10)
+    await tab.check_layout("simulator-paused")
+
+    await page.get_by_label("At (s)").last.fill("600")
+    await simulate(page)
+    await tab.expect_text(".timeline", "off the scale")
+
+
+async def test_uncovered_discard_has_no_path(tab: Tab) -> None:
+    page = await open_form(tab)
+    await page.get_by_label("Turn type").select_option("discard")
+    await page.get_by_label("Variant").fill("Irish")
+    await simulate(page)
+    await tab.expect_text(".outcome", "left to the engine")
+    await expect(page.locator("#result")).not_to_contain_text("amber")

@@ -187,7 +187,7 @@ async def test_refused_turn_shows_its_ending(tab: Tab, server: StubServer) -> No
     page = await tab.open(TURN)
     await tab.expect_text(".outcome", "20:15:20.000")
     await tab.expect_text(".reply", "20:15:20")
-    await page.locator(".diagram svg").wait_for()
+    await expect(page.locator(".diagram")).to_have_count(0)  # The turn took no transition.
 
 
 @pytest.mark.parametrize("theme", ["light", "dark"])
