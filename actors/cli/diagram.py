@@ -76,7 +76,13 @@ def diagram(
         bool, flag("--write", help="Regenerate the bundled diagram and table.")
     ] = False,
 ) -> None:
-    """Draw the statechart of a policy."""
+    """Draw the statechart of a policy.
+
+    The SCXML export has the states, the transitions and the decision table, in the data model
+    `python`. Each guard is a Boolean variable, such as `can_check`, which the interpreter must set
+    before it sends a signal. Timers and actions are not exported, except that the decision is
+    assigned to the variables `action` and `rule`.
+    """
     if (check or write) and any((policy, everything, diff, format_, output)):
         exit_with_error("--check and --write apply to the bundled files and take no other options")
     if check or write:

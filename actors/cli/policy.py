@@ -108,7 +108,16 @@ def check(
 
 
 def diff(a: Name, b: Name, folder: PolicyDirectoryOption = None) -> None:
-    """Show what changes for players if policy B replaces policy A, losses first."""
+    """Show what changes for players if policy B replaces policy A, losses first.
+
+    The command plays the basic situations, such as each kind of turn and each range of pot sizes.
+    It then adds one or two circumstances, such as a time bank, a reconnect, a gateway failure or
+    earlier timeouts. Those get a row only if the player loses more there, or is affected in another
+    way. Each row is an example: a loss can begin earlier than it shows.
+
+    Using more of the time bank counts as a cost, even if the player also gains time. A turn that
+    one policy does not cover runs under timer-only, and one that neither covers is left out.
+    """
     old = policies.find(a, folder).default
     new = policies.find(b, folder).default
     if_uncovered = policies.find(CLIENTS_POLICY, folder).default

@@ -43,6 +43,9 @@ def simulate(
 ) -> None:
     """Run events in virtual time and print the output events.
 
+    Each event arrives at its `time`, but never before the event on the previous line. To simulate a
+    delay, give it an attribute `arrival` with a later time. All remaining timers then run out.
+
     Each line that is refused is named on standard error, and the exit status is then 2. A line may
     have up to 1 MiB.
     """

@@ -1,8 +1,7 @@
-"""The public API of `statecharts` and the examples in its README."""
+"""The public API of `statecharts` and the examples in its docstring."""
 
 import doctest
 import re
-from pathlib import Path
 from unittest.mock import Mock, patch
 
 import pytest
@@ -20,11 +19,9 @@ from statecharts.model.step import Outage
 from tests.support.scripts import instant
 from tests.support.timelines import POLICIES
 
-README = Path(statecharts.__file__).parent / "README.md"
 
-
-def test_readme_examples() -> None:
-    result = doctest.testfile(str(README), module_relative=False, encoding="utf-8")
+def test_docstring_examples() -> None:
+    result = doctest.testmod(statecharts)
     assert result.attempted > 15
     assert result.failed == 0
 
@@ -79,9 +76,9 @@ def test_snapshot_that_is_malformed_or_lacks_its_policy_is_rejected() -> None:
         load(["t1", "not a seat number"], {})
 
 
-def test_readme_loads_a_policy_as_the_service_does() -> None:
+def test_docstring_loads_a_policy_as_the_service_does() -> None:
     """Omitted keys are assumptions, which the `basis` of a decision reports."""
     text = "name: house\ngrace: [{seconds: 9}]\n"
-    [recipe] = re.findall(r"^>>> policy = (.+)$", README.read_text("utf-8"), re.MULTILINE)
+    [recipe] = re.findall(r"^>>> policy = (.+)$", statecharts.__doc__, re.MULTILINE)
     names = {"Policy": Policy, "yaml": yaml, "bundled": Mock(read_text=lambda: text)}
     assert eval(recipe, names) == policies.parse(text, "house.yaml")  # noqa: S307 - our own guide
