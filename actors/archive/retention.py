@@ -16,11 +16,11 @@ from collections import Counter
 from typing import Annotated, NamedTuple
 
 import sqlalchemy as sa
-import zstandard
 from msgspec import to_builtins
 from msgspec.structs import asdict
 from pydantic import BaseModel, StringConstraints
 
+from actors import zstd
 from actors.archive import chain
 from actors.archive.database import Archive, ArchiveError
 from actors.archive.records import load_records
@@ -219,7 +219,7 @@ def _discard_referenced(db: sa.Connection, refs: set[str], *where: sa.ColumnElem
 def _may_contain(content: bytes, player_id: str) -> bool:
     """Return whether unreadable content may contain an id. If it cannot be decoded, it may."""
     try:
-        if content.startswith(zstandard.FRAME_HEADER):
+        if content.startswith(zstd.MAGIC):
             content = decompress(content)
         text = content.decode()
     except ValueError:

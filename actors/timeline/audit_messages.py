@@ -12,8 +12,8 @@ from typing import Any, Final
 import msgspec
 import pydantic_core
 import yaml
-import zstandard
 
+from actors import zstd
 from actors.broker.topology import AUDIT, DECISIONS, MAX_MESSAGE_BYTES
 from actors.broker.transport import Message
 from actors.contract.audit import PolicyData, PolicyRecord
@@ -58,7 +58,7 @@ def encode(records: Sequence[Mapping[str, Any]], policies: Mapping[str, Policy])
     named = {reference["digest"] for reference in references if reference}
     texts = [_policy_record(policies[digest]) for digest in sorted(named & policies.keys())]
     body = msgspec.json.encode([*texts, *records])
-    compressed = zstandard.ZstdCompressor(level=1, write_checksum=True).compress(body)
+    compressed = zstd.compress(body, checksum=True)
 
     is_too_large = len(body) > MAX_BYTES or len(compressed) > MAX_MESSAGE_BYTES
     if is_too_large and len(records) > 1:
@@ -94,12 +94,7 @@ def decode(body: bytes) -> list[Any]:
 
 def decompress(body: bytes) -> bytes:
     """Return a message's content, or raise `ValueError` if it is damaged or too large."""
-    try:
-        if not 0 <= zstandard.frame_content_size(body) <= MAX_BYTES:
-            raise ValueError(f"the message may expand to more than {MAX_BYTES} bytes")
-        return zstandard.ZstdDecompressor().decompress(body, allow_extra_data=False)
-    except zstandard.ZstdError as error:
-        raise ValueError(f"the message is not one valid Zstandard frame: {error}") from None
+    return zstd.decompress(body, MAX_BYTES)
 
 
 def _policy_record(policy: Policy) -> PolicyRecord:

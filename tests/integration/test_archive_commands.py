@@ -6,6 +6,7 @@ import json
 import re
 import zlib
 from collections.abc import Iterator
+from compression import zstd
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -13,7 +14,6 @@ from unittest.mock import Mock, call
 
 import pytest
 import sqlalchemy as sa
-import zstandard
 
 from actors.archive import chain, database, retention, verification
 from actors.archive.database import Archive, ArchiveError
@@ -406,7 +406,7 @@ def test_an_erased_id_is_nowhere_in_the_database(archive: Archive, tmp_path: Pat
     events = [*driver.records, *(output.cloudevent() for output in driver.outputs)]
     append(archive, *filter(None, map(to_record, events)))
     escaped = json.dumps(player).encode()
-    others, compressed = [b"other", zstandard.compress(b"other")], zstandard.compress(escaped)
+    others, compressed = [b"other", zstd.compress(b"other")], zstd.compress(escaped)
     contents = [*others, player.encode(), compressed, compressed[:-4], b"\x1f\x8bgzip"]
     for content in contents:
         set_aside(archive, content)

@@ -21,9 +21,9 @@ from typing import Any, NamedTuple
 
 import msgspec
 import pydantic_core
-import zstandard
 from pydantic import ValidationError
 
+from actors import zstd
 from actors.broker.topology import MAX_MESSAGE_BYTES
 from actors.broker.transport import Delivery, Message
 from actors.shard import snapshots
@@ -329,7 +329,7 @@ def encode(
     body = _ENCODER.encode(list(data.values()))
     size = _measure(body, seats, tables)
     if size.total <= MAX_EXPANDED_BYTES:
-        body = zstandard.compress(body, level=1)
+        body = zstd.compress(body)
     return EncodedRecord(body, size)
 
 
@@ -424,16 +424,14 @@ def _read_seat_key(entry: msgspec.Raw) -> SeatKey:
 def _reporting_corruption() -> Iterator[None]:
     try:
         yield
-    except (ValueError, RecursionError, msgspec.DecodeError, zstandard.ZstdError) as error:
+    except (ValueError, RecursionError, msgspec.DecodeError) as error:
         raise SnapshotError(f"a record is corrupt: {error}") from None
 
 
 def _decompress(body: bytes) -> bytes:
-    if not body.startswith(zstandard.FRAME_HEADER):
+    if not body.startswith(zstd.MAGIC):
         return body
-    if not 0 <= zstandard.frame_content_size(body) <= MAX_EXPANDED_BYTES:
-        raise SnapshotError(f"a record may expand to more than {MAX_EXPANDED_BYTES} bytes")
-    return zstandard.decompress(body)
+    return zstd.decompress(body, MAX_EXPANDED_BYTES)
 
 
 def _name_fields(values: object) -> dict[str, Any]:

@@ -1,10 +1,10 @@
 """Which turns reach the audit stream, and the format of its messages."""
 
 import random
+from compression import zstd
 from unittest.mock import patch
 
 import pytest
-import zstandard
 
 from actors.broker.topology import AUDIT, MAX_MESSAGE_BYTES
 from actors.policy import parse
@@ -122,11 +122,11 @@ def test_every_part_of_a_large_commit_has_the_policy(policy: Policy) -> None:
     ("body", "reason"),
     [
         (b"[1, 2]", "frame"),
-        (zstandard.compress(b"[]")[:-1], "frame"),
-        (zstandard.compress(b"[]") * 2, "frame"),
-        (zstandard.compress(b"[]" + b" " * MAX_BYTES), "expand"),
-        (zstandard.ZstdCompressor(write_content_size=False).compress(b"[]"), "expand"),
-        (zstandard.compress(b"{}"), "array"),
+        (zstd.compress(b"[]")[:-1], "frame"),
+        (zstd.compress(b"[]") * 2, "frame"),
+        (zstd.compress(b"[]" + b" " * MAX_BYTES), "expand"),
+        (zstd.compress(b"[]", options={zstd.CompressionParameter.content_size_flag: 0}), "expand"),
+        (zstd.compress(b"{}"), "array"),
     ],
     ids=["plain", "truncated", "trailing", "too-large", "unknown-size", "object"],
 )

@@ -7,10 +7,10 @@ import asyncio
 import gc
 import random
 from collections.abc import Iterable
+from compression import zstd
 from dataclasses import replace
 
 import pytest
-import zstandard
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import structs
@@ -184,8 +184,11 @@ async def test_missing_or_empty_journal_gives_an_empty_shard() -> None:
         (b"[]", "cannot be read"),
         (b"[%d]" % records.VERSION, "1 fields"),
         (records.encode(EMPTY, None, {}).body[:-1], "corrupt"),
-        (zstandard.FRAME_HEADER + b"\xa0\xff\xff\xff\x7f", "may expand"),
-        (zstandard.ZstdCompressor(write_content_size=False).compress(b"[]"), "may expand"),
+        (b"\x28\xb5\x2f\xfd\xa0\xff\xff\xff\x7f", "may expand"),
+        (
+            zstd.compress(b"[]", options={zstd.CompressionParameter.content_size_flag: 0}),
+            "may expand",
+        ),
     ],
 )
 async def test_unreadable_record_is_an_error(body: bytes, message: str) -> None:

@@ -2,11 +2,11 @@
 
 import random
 from collections.abc import Callable, Sequence
+from compression import zstd
 from dataclasses import dataclass
 
 import pydantic_core
 import pytest
-import zstandard
 
 from actors import policy as policies
 from actors.broker import streams
@@ -64,7 +64,7 @@ class RecordingBroker(FaultyBroker):
     ) -> Channel | None:
         def note(delivery: Delivery) -> None:
             if isinstance(since, int) and delivery.kind == records.RECORD:
-                self.sizes[delivery.offset] = zstandard.frame_content_size(delivery.body)
+                self.sizes[delivery.offset] = zstd.get_frame_info(delivery.body).decompressed_size
             deliver(delivery)
 
         return super().subscribe(connection, name, prefetch, note, since)

@@ -7,12 +7,12 @@ import asyncio
 import dataclasses
 import json
 import sys
+from compression import zstd
 from importlib.metadata import version
 from pathlib import Path
 from typing import Any, NamedTuple
 
 import pytest
-import zstandard
 from msgspec import Struct, structs
 from packaging.version import Version
 from pydantic import BaseModel
@@ -118,7 +118,7 @@ async def record() -> Recording:
 
 def _to_line(message: Message) -> Line:
     is_record = message.kind == records.RECORD
-    body = json.loads(zstandard.decompress(message.body)) if is_record else None
+    body = json.loads(zstd.decompress(message.body)) if is_record else None
     return {"kind": message.kind, "headers": message.headers, "record": body}
 
 
