@@ -9,7 +9,7 @@ MAGIC = b"\x28\xb5\x2f\xfd"
 def compress(content: bytes, *, checksum: bool = False) -> bytes:
     """Return one frame, which declares the size of its content."""
     parameter = zstd.CompressionParameter
-    options = {parameter.compression_level: 1, parameter.checksum_flag: checksum}
+    options: dict[int, int] = {parameter.compression_level: 1, parameter.checksum_flag: checksum}
     return zstd.compress(content, options=options)
 
 

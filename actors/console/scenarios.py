@@ -1,7 +1,7 @@
 """The Simulator page: run a form or a scenario file on a temporary shard, without a broker."""
 
 import asyncio
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import Annotated
 
 import yaml
@@ -10,7 +10,8 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from actors.archive.records import read_event
 from actors.archive.turns import merge
 from actors.console.errors import ApiError
-from actors.console.form import CLOSINGS, FieldError, Form
+from actors.console.form import FieldError, Form
+from actors.console.notes import explain_coverage, explain_time_bank, warn_of_steps
 from actors.console.turns import NO_RECORD, describe_turn
 from actors.console.views import Json
 from actors.explain.ending import How
@@ -23,12 +24,10 @@ from actors.shard.shard import Shard
 from actors.timeline.late_reports import LateReport
 from actors.timeline.recorder import AuditRecord, Recorder
 from actors.timeline.timeline import Timeline
-from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND
 from statecharts.messages.errors import format_errors
 from statecharts.messages.outputs import DecisionMade, EventRefused, Output
 from statecharts.policies.policy import Policies, Policy
-from statecharts.policies.rules import Rule
 
 MAX_TEXT_LENGTH = 16_000
 MAX_SCENARIOS = 25
@@ -36,11 +35,6 @@ MAX_EVENTS = 300
 """The most events in all the scenarios of a request together."""
 SOURCE_NAME = "the scenario"
 """Stands in for a file name in error messages."""
-FORMAT_LABELS = {"cash": "Cash game", "tournament": "Tournament"}
-NEVER_RESUMED = (
-    "The table is paused at {seconds:g} s and never resumed, so the turn's timers stay stopped."
-    ' Add a later event "Table is resumed".'
-)
 
 
 class _Request(BaseModel):
@@ -84,11 +78,13 @@ def _run_form(form: Form, policies: Policies) -> Json:
         raise _invalid("form.policy: This is an unknown policy. Choose one from the list.")
     policies = _with_default(policy, policies)
     definition, run, outputs = _play(form, policies)
-    notes = list(_explain_form(form, run, policies.default))
+    notes = list(warn_of_steps(form, run))
     if run["decision"] and form != form.without_closings():
         # An engine applies a decision when it arrives, and refuses a later action. Sent as an
         # event, that action would count as the engine's response to the decision.
         definition, run, outputs = _play(form.without_closings(), policies)
+    if run["record"]:
+        run["explanation"] += explain_coverage(form, run, policies.default)
     document = {
         "policy": policy,
         "scenarios": [{**definition, **scenarios.to_expectations(outputs)}],
@@ -109,40 +105,6 @@ def _play(form: Form, policies: Policies) -> tuple[Json, Json, list[Output]]:
     if run["refusals"]:
         raise _invalid(*(refusal["detail"] for refusal in run["refusals"]))
     return definition, run, outputs
-
-
-def _explain_form(form: Form, run: Json, policy: Policy) -> Iterator[str]:
-    """Yield sentences about the parts of a form that the turn's record does not explain."""
-    if form.format not in policy.covers_formats:
-        label = FORMAT_LABELS[policy.covers_formats[0]]
-        yield f'To see the rules of {policy.name}, set the field Format to "{label}".'
-    if decision := run["decision"]:
-        yield from _explain_late_steps(form, decision)
-    pauses = [step.at for step in form.steps if step.type == Trigger.TABLE_PAUSED]
-    if run["record"] is None and pauses:
-        yield NEVER_RESUMED.format(seconds=max(pauses))
-
-
-def _explain_late_steps(form: Form, decision: Json) -> Iterator[str]:
-    decided_at = decision["at_seconds"]
-    ended = f"The decision at {decided_at:g} s had already ended the turn."
-    last_selection = None
-    for step in sorted(form.steps, key=lambda step: step.at):
-        if step.type in CLOSINGS:
-            noun = "action" if step.type == Trigger.TURN_ACTED else "cancellation"
-            yield f"The {noun} at {step.at:g} s came too late. {ended}"
-        elif step.type == Trigger.CARD_CHOSEN and step.at > decided_at:
-            yield f"The selection at {step.at:g} s came too late. {ended}"
-        elif step.type == Trigger.CARD_CHOSEN:
-            last_selection = step
-    if last_selection is None or last_selection.at < 0:
-        return
-    is_discarded = form.selected_card(last_selection) == decision.get("card")
-    if not is_discarded or decision["rule"] != Rule.CHOSEN_CARD:
-        yield (
-            f"The selection at {last_selection.at:g} s came too late. For a disconnected player,"
-            " this policy counts only a card that was selected before the timer started."
-        )
 
 
 async def _run_file(text: str, policies: Policies, on_policy: Callable[[Policy], None]) -> Json:
@@ -227,6 +189,7 @@ def _run_scenario(scenario: Scenario, policies: Policies) -> tuple[Json, list[Ou
         # No engine applies a simulated decision. So omit the reply to the player, and do not show
         # the decision as unconfirmed.
         run["reply"] = None
+        run["explanation"] += explain_time_bank(run, policies)
         if run["ending"] and run["ending"]["how"] == How.UNCONFIRMED:
             run["ending"] = None
     return run, outputs

@@ -254,3 +254,26 @@ async def test_late_selection_gets_a_note(policy: str, seconds: float, is_late: 
 async def test_card_is_a_rank_and_a_suit(cards: str) -> None:
     [run] = (await run_request({"form": FORM | {"kind": "discard", "cards": cards}}))["runs"]
     assert run["decision"]["card"] == "Kd"
+
+
+@pytest.mark.parametrize(
+    ("policy", "sentence"), [("adda52", "10 s ran to its end"), ("relax", "10 s did not run")]
+)
+async def test_time_bank_is_explained(policy: str, sentence: str) -> None:
+    form = FORM | {"policy": policy, "time_bank_seconds": 10}
+    [run] = (await run_request({"form": form}))["runs"]
+    assert sentence in " ".join(run["explanation"])
+
+
+@pytest.mark.parametrize(
+    ("changes", "field"),
+    [
+        ({"format": "tournament"}, "Format"),
+        ({"kind": "discard", "variant": "Irish"}, "Variant"),
+        ({"kind": "discard", "variant": "Irish", "policy": "ggpoker"}, "Variant"),
+    ],
+)
+async def test_uncovered_turn_ends_with_the_field_to_change(changes: dict, field: str) -> None:
+    [run] = (await run_request({"form": FORM | changes}))["runs"]
+    assert f"the field {field}" in run["explanation"][-1]
+    assert run["notes"] == []

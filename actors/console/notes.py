@@ -1,0 +1,90 @@
+"""What the Simulator page says about a turn, beyond what the turn's record explains."""
+
+from collections.abc import Iterator
+
+from actors.console.form import CLOSINGS, DISCARD_VARIANT, Form
+from actors.console.views import Json
+from actors.explain.ending import How
+from statecharts.base.formatting import format_duration
+from statecharts.base.states import State, Trigger
+from statecharts.base.time import MILLISECOND, from_seconds
+from statecharts.policies.fields import normalize_variant
+from statecharts.policies.policy import Policies, Policy
+from statecharts.policies.rules import Rule
+
+FORMAT_LABELS = {"cash": "Cash game", "tournament": "Tournament"}
+NEVER_RESUMED = (
+    "The table is paused at {seconds:g} s and never resumed, so the turn's timers stay stopped."
+    ' Add a later event "Table is resumed".'
+)
+
+
+def explain_time_bank(run: Json, policies: Policies) -> Iterator[str]:
+    """State what became of a decided turn's time bank.
+
+    In a real turn's record, this comes from the engine's response, which a simulation lacks.
+    """
+    record = run["record"]
+    payloads = (entry.get("payload") or {} for entry in record["entries"])
+    seconds = next(filter(None, (each.get("time_bank_seconds") for each in payloads)), None)
+    if not seconds or not run["decision"]:
+        return
+    bank = from_seconds(seconds)
+    subject = f"The player's time bank of {format_duration(bank)}"
+    used = run["decision"]["time_bank_used_ms"] * MILLISECOND
+    if not any(entry.get("to") == State.TIME_BANK for entry in record["entries"]):
+        yield f"{subject} did not run."
+        rule = policies.by_name[record["policy"]["name"]].time_bank_while_disconnected
+        if rule != "always" and not run["decision"]["connected"]:
+            yield f"The policy sets time_bank_while_disconnected to {rule}."
+    elif used == bank:
+        yield f"{subject} ran to its end."
+    else:
+        yield f"{subject} ran, and {format_duration(used)} of it is charged."
+
+
+def explain_coverage(form: Form, run: Json, policy: Policy) -> Iterator[str]:
+    """Name the field to change if the policy does not cover the form's turn."""
+    if run["ending"] and run["ending"]["how"] == How.UNCOVERED:
+        yield "seatwarden makes no decision, so the engine's own timer must end the turn."
+    if form.format not in policy.covers_formats:
+        label = FORMAT_LABELS[policy.covers_formats[0]]
+        yield f'To see the rules of {policy.name}, set the field Format to "{label}".'
+    variant = form.variant or DISCARD_VARIANT
+    if form.kind == "discard" and normalize_variant(variant) not in policy.discard_variants:
+        if policy.covers_discards:
+            names = " or ".join(f'"{name}"' for name in policy.covers_discards)
+            yield f"To see the rules of {policy.name}, set the field Variant to {names}."
+        else:
+            yield f"{policy.name} covers no discards, whatever the field Variant contains."
+
+
+def warn_of_steps(form: Form, run: Json) -> Iterator[str]:
+    """Name the form's events that came too late, or that keep the turn from ending."""
+    if decision := run["decision"]:
+        yield from _explain_late_steps(form, decision)
+    pauses = [step.at for step in form.steps if step.type == Trigger.TABLE_PAUSED]
+    if run["record"] is None and pauses:
+        yield NEVER_RESUMED.format(seconds=max(pauses))
+
+
+def _explain_late_steps(form: Form, decision: Json) -> Iterator[str]:
+    decided_at = decision["at_seconds"]
+    ended = f"The decision at {decided_at:g} s had already ended the turn."
+    last_selection = None
+    for step in sorted(form.steps, key=lambda step: step.at):
+        if step.type in CLOSINGS:
+            noun = "action" if step.type == Trigger.TURN_ACTED else "cancellation"
+            yield f"The {noun} at {step.at:g} s came too late. {ended}"
+        elif step.type == Trigger.CARD_CHOSEN and step.at > decided_at:
+            yield f"The selection at {step.at:g} s came too late. {ended}"
+        elif step.type == Trigger.CARD_CHOSEN:
+            last_selection = step
+    if last_selection is None or last_selection.at < 0:
+        return
+    is_discarded = form.selected_card(last_selection) == decision.get("card")
+    if not is_discarded or decision["rule"] != Rule.CHOSEN_CARD:
+        yield (
+            f"The selection at {last_selection.at:g} s came too late. For a disconnected player,"
+            " this policy counts only a card that was selected before the timer started."
+        )
