@@ -349,6 +349,11 @@ class Shard:
             kept = known
             lost = opening
 
+        if kept.engine == event.source and self.is_paused(event.table_id):
+            # An engine that has adopted a pause only queries the table. If the table were evicted,
+            # the pause would end by itself.
+            self._store.register_table(event.table_id, arrival)
+            result.changed.append(event.table_id)
         if lost and lost.engine != kept.engine:
             notice = TableTaken(
                 at=arrival,
