@@ -25,9 +25,8 @@ The last column links to the runbook of each alert that uses the metric.
 
 ## Workers
 
-The monitoring guide explains the [verdicts](monitoring.md#verdicts) of events, and the
-[states of shards](monitoring.md#shard-states). The `reason` why a turn was left to the engine is
-that of the message [`turn.uncovered`](messages.md#turnuncovered).
+The `reason` why a turn was left to the engine is that of the message
+[`turn.uncovered`](messages.md#turnuncovered).
 
 {workers}
 On Linux, a worker also exports the standard process metrics: `process_cpu_seconds_total`,

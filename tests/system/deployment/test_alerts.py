@@ -34,7 +34,8 @@ def test_every_alert_is_tested_firing_and_inactive() -> None:
     assert set(re.findall(r"alertname: (\w+)", text)) == names
 
 
-def test_every_alert_has_a_runbook() -> None:
+def test_every_alert_has_a_description_and_a_runbook() -> None:
+    assert all(alert["annotations"]["description"] for alert in alerts())
     page = (ROOT / "deploy/docs/runbooks.md").read_text()
     sections = {title.lower() for title in re.findall(r"^### (\w+)$", page, re.MULTILINE)}
     runbooks = {alert["annotations"]["runbook"] for alert in alerts()}

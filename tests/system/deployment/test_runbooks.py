@@ -188,7 +188,7 @@ async def test_empty_a_queue(deployed: DeployedBroker) -> None:
 
     _, *arguments = code("Emptying a queue").replace("QUEUE", "reader.decisions").split()
     connection = await RabbitTransport(deployed.url("seatwarden")).connect()
-    await connection.publish(Message("seatwarden.decisions", "any", b""))
+    await connection.publish(Message("seatwarden.decisions", "decision.made.t1.1.e", b""))
     assert await length() == 1
     await asyncio.to_thread(deployed.node.ctl, *arguments)
     assert await length() == 0
