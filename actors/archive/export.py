@@ -16,12 +16,14 @@ from actors.archive.schema import JUDGEMENTS, Kind, records
 from statecharts.base.formatting import escape_unprintable
 from statecharts.base.time import to_rfc3339
 
+OTHER_PLAYER = "[another player]"
+_PERSONAL_FIELDS = ("player_id", "session_id")
 _COLUMNS = [column.name for column in records.c if column.name not in {"turn_key", "prev_hash"}]
 _FIELDS = ["player_id" if name == "player_ref" else name for name in _COLUMNS]
 _ENCODER = json.JSONEncoder(check_circular=False)
 _TIMES = ("time", "started_at", "decided_at", "disconnected_at", "returned_at", "pruned_before")
 _FORMULA_PREFIXES = tuple("=+-@'\uff1d\uff0b\uff0d\uff20")
-"""The first characters for which `_to_cell` escapes a CSV cell with an apostrophe.
+"""The first characters for which `escape_cell` escapes a CSV cell with an apostrophe.
 
 They are the characters that start a spreadsheet formula, and their full-width forms. The apostrophe
 itself is included, so that a reader can reverse the escaping.
@@ -36,12 +38,16 @@ class Format(StrEnum):
 
 
 def export(
-    db: sa.Connection, file: BinaryIO, format_: Format, *where: sa.ColumnElement[bool]
+    db: sa.Connection,
+    file: BinaryIO,
+    format_: Format,
+    *where: sa.ColumnElement[bool],
+    player: str | None = None,
 ) -> int:
     """Write the matching records in chain order, and return their number.
 
     Cards are hidden unless their hand has ended. An altered or invalid record is left out, and
-    added to `skipped_records`.
+    added to `skipped_records`. If the export is for a `player`, all other players are masked.
     """
     out = codecs.getwriter("utf-8")(file)
     # Quote all text. Otherwise a spreadsheet that splits cells at semicolons could find a formula
@@ -49,7 +55,7 @@ def export(
     writer = csv.writer(out, quoting=csv.QUOTE_NONNUMERIC)
 
     # A file holds the ids exactly. On a terminal, their control characters would be commands.
-    to_cell = _to_visible_cell if file.isatty() else _to_cell
+    to_cell = _to_visible_cell if file.isatty() else escape_cell
 
     count = 0
     with chain.scan_batches(db, *where) as batches:
@@ -59,6 +65,8 @@ def export(
             writer.writerow(_FIELDS)
         for batch in batches:
             for fields in _read_batch(db, batch):
+                if player is not None:
+                    _mask_others(fields["body"], player)
                 if format_ is Format.CSV:
                     writer.writerow(
                         [None if value is None else to_cell(value) for value in fields.values()]
@@ -99,7 +107,19 @@ def _to_fields(db: sa.Connection, stored: Stored) -> dict[str, Any]:
     return fields
 
 
-def _to_cell(value: object) -> object:
+def _mask_others(value: object, player: str) -> None:
+    """Replace the ids of other players, and of their sessions, anywhere in a JSON value."""
+    if isinstance(value, list):
+        for item in value:
+            _mask_others(item, player)
+    elif isinstance(value, dict):
+        if value.get("player_id", player) != player:
+            value.update({name: OTHER_PLAYER for name in _PERSONAL_FIELDS if name in value})
+        for item in value.values():
+            _mask_others(item, player)
+
+
+def escape_cell(value: object) -> object:
     """Convert a value so that a spreadsheet cannot run it as a formula."""
     if isinstance(value, dict):
         return _ENCODER.encode(value)
@@ -109,7 +129,7 @@ def _to_cell(value: object) -> object:
 
 
 def _to_visible_cell(value: object) -> object:
-    cell = _to_cell(value)
+    cell = escape_cell(value)
     return escape_unprintable(cell) if isinstance(cell, str) else cell
 
 

@@ -8,15 +8,17 @@ show the warnings from `records.describe_skipped`.
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
 from functools import wraps
-from itertools import permutations
+from itertools import batched, permutations
 from typing import Any, Concatenate, NamedTuple
 
 import sqlalchemy as sa
 from msgspec import to_builtins
+from msgspec.structs import asdict
 
+from actors.archive.chain import BATCH_SIZE
 from actors.archive.database import ArchiveError, skipped_records
 from actors.archive.records import Row, Stored, load_records
-from actors.archive.schema import Kind, players, records, state, stories
+from actors.archive.schema import Kind, players, records, state, stories, turn_key
 from actors.archive.stories import KINDS, find_backlog
 from actors.archive.turns import Turn, load_turns
 from actors.contract.audit import GapData, PolicyRecord
@@ -31,7 +33,7 @@ from actors.explain.record import (
     read_timeline,
 )
 from actors.explain.story import PublishedDecision, Story
-from statecharts.base.formatting import escape_unprintable
+from statecharts.base.formatting import escape_unprintable, pluralize
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
 
@@ -106,18 +108,15 @@ _replay = stories.alias("replay")
 IS_PLAYED_AGAIN = sa.exists().where(
     _replay.c.replay_of == records.c.turn_key, _replay.c.replay_of_start == records.c.started_at
 )
-_late = stories.alias("late")
-_MAY_BE_LOSS = sa.or_(
-    sa.exists().where(stories.c.seq == records.c.seq, stories.c.loss_time.is_not(None)),
-    # A late report is a record of its own, so the timeline's row does not show it.
-    records.c.decided_at.is_not(None)
-    & sa.exists().where(
-        _SAME_TURN,
-        _late.c.seq == _other.c.seq,
-        (_other.c.kind == Kind.LATE_DISCONNECT) | (_late.c.reconnected_at <= records.c.decided_at),
-    ),
-)
-"""Narrows the search for losses. Only a turn's whole story shows whether it is one."""
+_IS_TURN = (records.c.kind + "") == Kind.TURN
+"""Selects timelines in a way that keeps the database from choosing the index by kind."""
+_IS_LOSS = sa.exists().where(stories.c.seq == records.c.seq, stories.c.loss_time.is_not(None))
+_MAX_REPORT_DELAY = 86_400 * SECOND
+"""How long after a turn its late report can be dated, which limits the search for a period."""
+_MAX_OVERHANG = 3_600 * SECOND
+"""How far beyond a period's end `tally_turns` looks for the turns that were open then."""
+MAX_COUNT = 10_000
+"""`tally_turns` stops counting ordinary turns beyond this number, as a period can have millions."""
 
 
 @dataclass(frozen=True)
@@ -195,6 +194,23 @@ class Page(NamedTuple):
 
     turns: list[Turn]
     next: Cursor | None
+
+
+class Tally(NamedTuple):
+    """How many turns a list has, and how many it leaves out because they ended after its period."""
+
+    total: int
+    still_open: int = 0
+    last_end: int | None = None
+
+    def describe_open(self) -> str | None:
+        """State how many more turns were open at the period's end, if any were."""
+        if self.last_end is None:
+            return None
+        return (
+            f"Not listed: {pluralize(self.still_open, 'turn')} that started before the end of this"
+            f" period, but ended after it. The last ended at {to_rfc3339(self.last_end)}."
+        )
 
 
 class Coverage(NamedTuple):
@@ -305,26 +321,101 @@ def find_losses(
     db: sa.Connection, turns: TurnFilter, limit: int, before: Cursor | None = None
 ) -> Page:
     """Like `find_turns`, for the turns that a player lost while the operator was at fault."""
+    rows = _list_losses(db, turns)
+    cursors = [cursor for cursor in sorted(rows, reverse=True) if before is None or cursor < before]
+    page = cursors[:limit]
+    found = _load_combined(db, [rows[cursor] for cursor in page])
+    next_cursor = page[-1] if len(cursors) > limit else None
+    return Page([turn for turn in found if turn.story.loss], next_cursor)
+
+
+def _list_losses(db: sa.Connection, turns: TurnFilter) -> dict[Cursor, Row]:
+    """Return the key and the start of each selected loss. This reads no turn that is not one."""
     require_stories(db, turns.since)
-    found: list[Turn] = []
-    while True:
-        wanted = limit - len(found)
-        rows = _list_turns(db, turns, wanted + 1, before, _MAY_BE_LOSS, ~IS_PLAYED_AGAIN)
-        page = list(rows)[:wanted]
-        candidates = _load_combined(db, [rows[cursor] for cursor in page])
-        found += [turn for turn in candidates if turn.story.loss]
-        before = page[-1] if len(rows) > wanted else None
-        if before is None or len(found) == limit:
-            return Page(found, before)
+    time = turn_time().label("turn_time")
+    columns = (
+        records.c.seq,
+        records.c.turn_key,
+        records.c.started_at,
+        time,
+        _IS_LOSS.label("is_loss"),
+    )
+    query = sa.select(*columns).where(
+        _IS_TURN, records.c.seq.not_in(_SKIPPED), _represents_turn(), ~IS_PLAYED_AGAIN
+    )
+    rows = []
+    for keys in batched(_find_loss_keys(db, turns), BATCH_SIZE, strict=False):
+        for row in _fetch(db, query.where(records.c.turn_key.in_(keys))):
+            is_before_end = turns.until is None or row["turn_time"] < turns.until
+            if is_before_end and row["turn_time"] >= (turns.since or 0):
+                rows.append(row)
+
+    # A late report is a record of its own, so only the turn's whole story shows what it cost.
+    doubtful = _load_combined(db, [row for row in rows if not row["is_loss"]])
+    timelines = (turn.record.data for turn in doubtful if turn.story.loss)
+    confirmed = {(turn_key(asdict(item)), parse_time(item.started_at)) for item in timelines}
+    return {
+        Cursor(row["turn_time"], row["seq"]): row
+        for row in rows
+        if row["is_loss"] or (row["turn_key"], row["started_at"]) in confirmed
+    }
+
+
+def _find_loss_keys(db: sa.Connection, turns: TurnFilter) -> set[str]:
+    """Return the `turn_key` of every turn that may be a selected loss, from an index."""
+    story = stories.c
+    # A late reconnect matters only if it was in time, which old records do not state themselves.
+    was_in_time = sa.exists().where(_SAME_TURN, _other.c.decided_at >= story.reconnected_at)
+    query = sa.select(records.c.turn_key).where(
+        story.seq == records.c.seq,
+        story.loss_time >= (turns.since or 0) - NOTABLE_DELAY,
+        story.reconnected_at.is_(None) | was_in_time,
+    )
+    if turns.until is not None:
+        query = query.where(story.loss_time < turns.until + _MAX_REPORT_DELAY)
+    keys: set[str] = set()
+    for alternative in _assign_ids(replace(turns, since=None, until=None)):
+        keys.update(db.scalars(query.where(*alternative.conditions())))
+    return keys
+
+
+def tally_turns(db: sa.Connection, turns: TurnFilter, *, at_fault: bool = False) -> Tally:
+    """Count the turns that `find_turns` selects, or with `at_fault`, those of `find_losses`.
+
+    A turn belongs to the period in which it ended, so that two periods never list it twice. An
+    incident's victims often time out only after its end, so count those turns too.
+    """
+    if turns.until is None:
+        return Tally(len(_list_losses(db, turns) if at_fault else _list_times(db, turns)))
+    later = replace(turns, since=turns.until, until=turns.until + _MAX_OVERHANG)
+    if at_fault:
+        rows = _list_losses(db, replace(turns, until=later.until))
+        listed = [cursor for cursor in rows if cursor.time < turns.until]
+        started = (cursor for cursor, row in rows.items() if row["started_at"] < turns.until)
+        still_open = [cursor for cursor in started if cursor.time >= turns.until]
+    else:
+        listed = _list_times(db, turns)
+        still_open = _list_times(db, later, records.c.started_at < turns.until)
+    return Tally(len(listed), len(still_open), max(still_open).time if still_open else None)
+
+
+def _list_times(db: sa.Connection, turns: TurnFilter, *where: Condition) -> list[Cursor]:
+    query = _select(Kind.TURN).with_only_columns(turn_time().label("turn_time"), records.c.seq)
+    query = query.where(*where, _represents_turn()).limit(MAX_COUNT + 1)
+    found: set[Cursor] = set()
+    for alternative in _assign_ids(turns):
+        rows = _fetch(db, query.where(*alternative.turn_conditions()))
+        found.update(Cursor(row["turn_time"], row["seq"]) for row in rows)
+    return list(found)
 
 
 def _list_turns(
-    db: sa.Connection, turns: TurnFilter, limit: int, before: Cursor | None, *where: Condition
+    db: sa.Connection, turns: TurnFilter, limit: int, before: Cursor | None
 ) -> dict[Cursor, Row]:
     """Return a timeline of each of the latest turns by their `turn_time`, newest first."""
     time = turn_time()
     query = _select(Kind.TURN).add_columns(time.label("turn_time"))
-    query = query.where(*where, _represents_turn()).limit(limit)
+    query = query.where(_represents_turn()).limit(limit)
     if before is not None:
         is_earlier = sa.tuple_(time, records.c.seq) < tuple(before)
         query = query.where(records.c.time < before.time + NOTABLE_DELAY, is_earlier)

@@ -35,7 +35,7 @@ from actors.archive.database import ArchiveError, skipped_records
 from actors.archive.schema import BOUNDS, JUDGEMENTS, Kind, records, turn_key
 from actors.contract import audit
 from actors.explain.record import Json, Timeline, parse_time
-from actors.timeline import audit_messages, gaps, hands, late_reports, shadow, timeline
+from actors.timeline import audit_messages, gaps, hands, late_reports, replays, shadow, timeline
 from statecharts.base.digests import digest128
 from statecharts.base.formatting import escape_unprintable, process_name
 from statecharts.base.states import Trigger
@@ -50,6 +50,7 @@ _KINDS = {
     timeline.TYPE: Kind.TURN,
     late_reports.DISCONNECT_TYPE: Kind.LATE_DISCONNECT,
     late_reports.RECONNECT_TYPE: Kind.LATE_RECONNECT,
+    replays.TYPE: Kind.REPLAY,
     shadow.TYPE: Kind.COMPARISON,
     gaps.TYPE: Kind.GAP,
     hands.HAND_END: Kind.HAND_END,

@@ -25,7 +25,7 @@ from actors.contract import audit
 from actors.explain.record import parse_time
 from actors.explain.story import Story
 
-KINDS = (Kind.TURN, Kind.LATE_DISCONNECT, Kind.LATE_RECONNECT)
+KINDS = (Kind.TURN, Kind.LATE_DISCONNECT, Kind.LATE_RECONNECT, Kind.REPLAY)
 """The kinds of record that have a row."""
 _EMPTY_ROW: dict[str, Any] = dict.fromkeys(stories.c.keys())
 # The expression makes the database walk the chain, instead of sorting all records of a kind.
@@ -37,6 +37,11 @@ def derive_row(record: Any) -> dict[str, Any]:  # noqa: ANN401 - a result of `re
     """Return the row for a record of one of the `KINDS`, with None as its `seq`."""
     data = record.data
     match data:
+        case audit.ReplayData():
+            start = parse_time(data.started_at)
+            return _EMPTY_ROW | {"replay_of": turn_key(asdict(data)), "replay_of_start": start}
+        case audit.LateReconnectData(in_time=False):
+            return dict(_EMPTY_ROW)
         case audit.LateDisconnectData():
             return _EMPTY_ROW | {"loss_time": parse_time(record.time)}
         case audit.LateReconnectData():

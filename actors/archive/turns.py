@@ -30,7 +30,7 @@ from statecharts.base.states import State, Trigger
 from statecharts.model.presence import Presence
 
 LateRecord = audit.LateDisconnectRecord | audit.LateReconnectRecord
-_KINDS = {Kind.TURN, Kind.COMPARISON, Kind.LATE_DISCONNECT, Kind.LATE_RECONNECT}
+_KINDS = {Kind.TURN, Kind.COMPARISON, Kind.LATE_DISCONNECT, Kind.LATE_RECONNECT, Kind.REPLAY}
 _OTHER_COLUMNS = [column for column in records.c if column is not records.c.turn_key]
 _REPLAYING_KEY = (
     sa.select(records.c.turn_key).where(records.c.seq == stories.c.seq).scalar_subquery()
@@ -176,6 +176,13 @@ def _assemble(group: Sequence[object]) -> TimelineRecord | None:
     if not timelines:
         return None
     turn = merge(combine(timelines), [item for item in group if isinstance(item, LateRecord)])
+    notices = (item.data for item in group if isinstance(item, audit.ReplayRecord))
+    if link := next(
+        (item.replay for item in notices if item.player_id == turn.data.player_id), None
+    ):
+        # `load_turns` replaces this with the replay's outcome, once that has a timeline.
+        started = audit.Replay(**asdict(link), by=None, action=None, ended_at=None)
+        turn = _update(turn, replay=started)
     comparisons = [item.data for item in group if isinstance(item, audit.ComparisonRecord)]
     if comparisons and turn.data.is_shadow:
         latest = max(comparisons, key=lambda comparison: comparison.revision)

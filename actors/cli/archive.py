@@ -349,6 +349,10 @@ def export_records(
 ) -> None:
     """Write records to standard output as JSON Lines or CSV.
 
+    With --player, the ids of all other players and of their sessions are masked. Cards are hidden
+    while their hand is still being played. In CSV, text that looks like a spreadsheet formula gets
+    an apostrophe in front.
+
     Unless the output is redirected to a file, the whole export is first kept in TMPDIR.
 
     Exit status: 0 if complete, 1 if a damaged record was skipped, 2 for any other error.
@@ -357,7 +361,7 @@ def export_records(
     if kind:
         conditions.append(records.c.kind.in_(kind))
     with spool_output(), require_archive(url) as archive, archive.read() as db:
-        count = export(db, sys.stdout.buffer, format_, *conditions)
+        count = export(db, sys.stdout.buffer, format_, *conditions, player=turns.player)
         typer.echo(f"Records exported: {count}. {coverage(db).describe()}", err=True)
         if warn_of_skipped(db):
             raise typer.Exit(EXIT_FAILURE)

@@ -51,7 +51,10 @@ def explain(
     moved: Annotated[bool, flag("--moved", help="List the deadlines that outages moved.")] = False,
     at_fault: Annotated[
         bool,
-        flag("--at-fault", help="List the turns that players lost while you were at fault."),
+        flag(
+            "--at-fault",
+            help="List the turns that your failures certainly or possibly cost players.",
+        ),
     ] = False,
     verbose: Annotated[
         bool,
@@ -144,15 +147,25 @@ def _list_moved(db: sa.Connection, turns: TurnFilter, limit: int, *, as_json: bo
 
 def _list_losses(db: sa.Connection, turns: TurnFilter, limit: int, *, as_json: bool) -> None:
     found = queries.find_losses(db, turns, limit + 1).turns
+    tally = queries.tally_turns(db, turns, at_fault=True)
+    if still_open := tally.describe_open():
+        typer.echo(f"{still_open} Choose a later --until.", err=True)
     found = _latest(db, found, limit, "no turn was lost while the operator was at fault")
-    stories = [turn.story for turn in found]
-    for turn in found:
+    losses = [(turn, turn.story.loss) for turn in found if turn.story.loss]
+    for turn, fault in losses:
         if as_json:
-            typer.echo(json.dumps({"fault": turn.story.loss, **_describe(turn)}))
+            verdict = {"fault": fault.cause, "certain": fault.is_certain}
+            typer.echo(json.dumps(verdict | _describe(turn)))
         else:
-            typer.echo(formatting.format_loss(turn.story))
-    players = pluralize(len({story.timeline.player_id for story in stories}), "player")
-    typer.echo(f"{pluralize(len(stories), 'turn')} of {players}", err=True)
+            typer.echo(formatting.format_loss(turn.story, fault))
+
+    players = pluralize(len({turn.record.data.player_id for turn in found}), "player")
+    certain = sum(fault.is_certain for _, fault in losses)
+    summary = f"{pluralize(len(losses), 'turn')} of {players}"
+    summary += f": {certain} certain, {len(losses) - certain} possible"
+    if tally.total > len(losses):
+        summary += f". The whole list has {pluralize(tally.total, 'turn')}"
+    typer.echo(summary, err=True)
     typer.echo(queries.coverage(db).describe_period(), err=True)
 
 

@@ -84,6 +84,7 @@ class Api:
             Route("/api/seats", self._logged(self._seats)),
             Route("/api/decisions", self._logged(self._decisions)),
             Route("/api/turns", self._logged(self._turns)),
+            Route("/api/turns.csv", self._logged(self._turns_as_csv)),
             Route("/api/turn", self._logged(self._turn)),
             Route("/api/policies", self._policies),
             Route("/api/simulate", self._simulate, methods=["POST"]),
@@ -162,13 +163,21 @@ class Api:
         return JSONResponse(await turns.list_decided_turns(self._monitor))
 
     async def _turns(self, request: Request) -> Response:
-        match = _parse_filter(request)
-        before = _parse_cursor(request)
         limit = _parse_limit(request, default=50, maximum=200)
+        return JSONResponse(await self._search_turns(request, limit, _parse_cursor(request)))
+
+    async def _turns_as_csv(self, request: Request) -> Response:
+        page = await self._search_turns(request, turns.MAX_CSV_TURNS, None)
+        headers = {"Content-Disposition": 'attachment; filename="turns.csv"'}
+        return Response(turns.format_csv(page), headers=headers, media_type="text/csv")
+
+    async def _search_turns(
+        self, request: Request, limit: int, before: Cursor | None
+    ) -> views.Json:
+        match = _parse_filter(request)
         text = _parse_id(request, "q") or ""
-        at_fault = bool(request.query_params.get("at_fault"))
-        listing = turns.Listing(limit, before, at_fault)
-        return JSONResponse(await turns.search_turns(self._monitor, match, text, listing))
+        listing = turns.Listing(limit, before, at_fault=bool(request.query_params.get("at_fault")))
+        return await turns.search_turns(self._monitor, match, text, listing)
 
     async def _turn(self, request: Request) -> Response:
         match = _parse_filter(request)

@@ -43,7 +43,9 @@ keep the console reading, and lock `seatwarden dead-letters` out.
 """
 WITHHELD = "This message may contain cards. Use `seatwarden dead-letters show` to read it."
 _MAY_HAVE_CARDS = re.compile("card|chosen|base64", re.IGNORECASE)
-_ID = r'"[^"\\:\[{]*"'
+# In a malformed body, an unclosed id can run into the next field. So an id may have either a colon,
+# as "user:ricardo" does, or spaces and commas, but not both.
+_ID = r'"(?:[^"\\:\[{]*|[^"\\\s,:\[{]*:[^"\\\s,\[{]*)"'
 _IDS = re.compile(rf'"(\w*id|source|subject|players)"\s*:\s*({_ID}|\[\s*{_ID}(\s*,\s*{_ID})*\s*\])')
 """The values of the fields that hold ids, such as the player "ricardo"."""
 _ABBREVIATED = re.compile(r"; and \d+ more")

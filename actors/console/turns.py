@@ -1,5 +1,7 @@
 """Turn lookup: open turns come from the journals, and closed turns from the archive."""
 
+import csv
+import io
 from collections import OrderedDict
 from collections.abc import Iterator
 from contextlib import suppress
@@ -11,6 +13,7 @@ import sqlalchemy as sa
 from msgspec import to_builtins
 
 from actors.archive import queries
+from actors.archive.export import escape_cell
 from actors.archive.queries import Coverage, Cursor, TurnFilter
 from actors.archive.records import describe_skipped
 from actors.console.archive import query
@@ -19,10 +22,11 @@ from actors.console.freshness import find_seat_problem
 from actors.console.projections.monitor import Monitor
 from actors.console.search import list_divisions
 from actors.console.views import CONFIRMATION_WAIT, Json, describe_rule_source, describe_seat
-from actors.contract.audit import Decision
+from actors.contract.audit import Decision, Entry, Unknown
 from actors.explain.answer import explain_sentences
 from actors.explain.ending import How
-from actors.explain.phrases import FAULTS
+from actors.explain.formatting import describe_entry, describe_omissions, find_row_time
+from actors.explain.phrases import describe_fault, format_certainty
 from actors.explain.reply import write_reply
 from actors.explain.story import Story
 from statecharts.base.states import OPEN_STATES, State
@@ -35,6 +39,8 @@ NO_RECORD: Json = {
     "record": None,
     "started_at": None,
     "ending": None,
+    "rows": [],
+    "omissions": None,
     "connection": [],
     "explanation": [],
     "reply": None,
@@ -46,6 +52,19 @@ NO_RECORD: Json = {
 }
 LATEST_DECISIONS = 20
 MAX_WATCHED_TURNS = 1_000
+MAX_CSV_TURNS = 10_000
+_CSV_FIELDS = (
+    "time",
+    "table_id",
+    "seat",
+    "hand_id",
+    "turn_id",
+    "player_id",
+    "outcome",
+    "action",
+    "certainty",
+    "fault",
+)
 
 
 class Listing(NamedTuple):
@@ -66,6 +85,7 @@ class _Search(NamedTuple):
     """Sentences about refused events and about the period covered."""
     skipped: list[str]
     has_refusal: bool
+    tally: queries.Tally | None
 
 
 @dataclass
@@ -102,7 +122,7 @@ async def search_turns(monitor: Monitor, match: TurnFilter, text: str, listing: 
 
 
 async def find_turns(monitor: Monitor, match: TurnFilter, listing: Listing) -> Json:
-    """Return a page of archived turns, newest first.
+    """Return a page of archived turns, newest first, with the `total` unless that is too large.
 
     On the first page, the matching open turns come before them. The field `is_complete` is false if
     matching turns may exist that the console does not know yet.
@@ -124,7 +144,7 @@ async def find_turns(monitor: Monitor, match: TurnFilter, listing: Listing) -> J
         warnings.append(f"Turns in progress may be missing or out of date. {problem.label}.")
 
     try:
-        found = await _search(monitor, match, listing)
+        found = await _search(monitor, match, listing, is_counted=True)
     except ApiError as error:
         if not rows:
             raise
@@ -133,17 +153,43 @@ async def find_turns(monitor: Monitor, match: TurnFilter, listing: Listing) -> J
             "warnings": [*warnings, str(error)],
             "coverage": "Only open turns are shown.",
             "next_cursor": None,
+            "total": len(rows),
+            "still_open": None,
             "is_complete": False,
         }
 
     cursor = found.page.next
+    tally = found.tally or queries.Tally(0)
+    is_exact = listing.at_fault or tally.total <= queries.MAX_COUNT
     return {
         "turns": rows + [summarize_turn(turn.story, found.covered) for turn in found.page.turns],
         "warnings": warnings + found.skipped,
         "coverage": found.description,
         "next_cursor": f"{cursor.time}.{cursor.seq}" if cursor else None,
+        "total": len(rows) + tally.total if is_exact else None,
+        "still_open": tally.describe_open(),
         "is_complete": _is_known(monitor, found.covered, match.until),
     }
+
+
+def format_csv(page: Json) -> str:
+    """Return the closed turns in a result of `find_turns` as CSV, oldest first.
+
+    Raises:
+        ApiError: If the result is only the first page of its list.
+    """
+    if page["next_cursor"]:
+        detail = f"the list has more than {MAX_CSV_TURNS:,} turns"
+        raise ApiError(400, "list-too-long", detail, "Choose a shorter period.")
+    output = io.StringIO()
+    writer = csv.DictWriter(output, _CSV_FIELDS, quoting=csv.QUOTE_NONNUMERIC)
+    writer.writeheader()
+    for turn in reversed(page["turns"]):
+        if not turn["open"]:
+            fields = {**turn, "outcome": turn["ending"]["how"], "action": turn["ending"]["action"]}
+            writer.writerow({name: escape_cell(fields[name]) for name in _CSV_FIELDS})
+    # Without the byte order mark, Excel would misread an id with a letter beyond ASCII.
+    return "\N{BYTE ORDER MARK}" + output.getvalue()
 
 
 async def list_decided_turns(monitor: Monitor) -> Json:
@@ -277,7 +323,8 @@ def summarize_turn(story: Story, covered: Coverage | None = None) -> Json:
         "seat": story.timeline.seat,
         "ending": _describe_ending(story),
         "is_provisional": covered is not None and _is_provisional(story, covered),
-        "fault": story.loss and FAULTS.get(story.loss, story.loss),
+        "fault": story.loss and describe_fault(story.loss),
+        "certainty": story.loss and format_certainty(story.loss),
         "late_ms": None,
         "time": story.time,
         "at": story.timeline.last_time,
@@ -326,6 +373,8 @@ def describe_turn(
         "is_provisional": is_provisional,
         "started_at": timeline.start,
         "ending": _describe_ending(story),
+        "rows": [_describe_row(entry, story) for entry in timeline.entries],
+        "omissions": describe_omissions(story),
         "connection": [period._asdict() for period in story.connection.periods],
         "explanation": explain_sentences(
             story, is_simulated=is_simulated, is_provisional=is_provisional
@@ -335,6 +384,12 @@ def describe_turn(
         "decision_row": decision and _find_decision_row(story, decision),
         "session_ids": story.connection.session_ids,
     }
+
+
+def _describe_row(entry: Entry, story: Story) -> Json:
+    row = describe_entry(entry, story)
+    time = None if isinstance(entry, Unknown) else find_row_time(entry, story)
+    return {"time": time, "label": row.label, "details": row.details}
 
 
 def _find_decision_row(story: Story, decision: Decision) -> int | None:
@@ -362,6 +417,8 @@ async def _search(
     match: TurnFilter,
     listing: Listing,
     linked_at: int | None = None,
+    *,
+    is_counted: bool = False,
 ) -> _Search:
     """Return a page of archived turns, or only the turn that a link with a time refers to."""
 
@@ -377,7 +434,8 @@ async def _search(
             refusals = queries.describe_refusals(db, match)
         covered = queries.coverage(db)
         description = " ".join([*refusals, covered.describe()])
-        return _Search(page, covered, description, describe_skipped(db), bool(refusals))
+        tally = queries.tally_turns(db, match, at_fault=listing.at_fault) if is_counted else None
+        return _Search(page, covered, description, describe_skipped(db), bool(refusals), tally)
 
     return await query(monitor.archive, read)
 

@@ -497,7 +497,7 @@ class Facts(_Object, frozen=True, kw_only=True):
     disconnected_at: Timestamp | None
     """The last contact on the session that ended last, if the player was not always connected."""
     lost_to_gateway: bool
-    """Whether that session ended because its gateway was reset or fell silent."""
+    """Whether that session ended because its gateway stopped, was reset or fell silent."""
     turn_time_ms: Integer
     """The sum of the turn timer, the engine's extensions and, if it started, the time bank."""
     elapsed_ms: Integer
@@ -607,7 +607,8 @@ class TurnLink(_Object, frozen=True, kw_only=True):
 class EarlierTurn(TurnLink, omit_defaults=False, frozen=True, kw_only=True):
     """The seat's previous turn. If only its id and start are given, it ended in a fold.
 
-    If that turn was a replay without an action, the other fields are those of the turn before it.
+    If that turn was a replay without an action, the other fields give any action of the player's
+    that was lost before it.
     """
 
     by: str | None = None
@@ -654,7 +655,7 @@ class TurnData(TurnIdentity, frozen=True, kw_only=True):
     replay_of: EarlierTurn | None = None
     """An earlier turn that did not stand, because this turn was played in its place."""
     follows: EarlierTurn | None = None
-    """An earlier turn with the same amounts, which another engine had started.
+    """An earlier turn with the same amounts, since which an engine has opened the table again.
 
     The records do not show whether this turn was played in its place, or in the next betting round.
     """
@@ -713,6 +714,8 @@ class LateReconnectData(TurnIdentity, frozen=True, kw_only=True):
     """The gateway's `source`."""
     reconnected_at: Timestamp
     """When the player's new session began."""
+    in_time: bool | None = None
+    """Whether that was before the turn timed out. Records of release 2.0 and earlier omit this."""
     user: str | None = None
     """The broker user that published the report, if known."""
 
@@ -722,6 +725,20 @@ class LateReconnectRecord(DatedEnvelope, frozen=True, kw_only=True):
 
     type: Literal["seatwarden.turn.late_reconnect.v1"]
     data: LateReconnectData
+
+
+class ReplayData(TurnIdentity, frozen=True, kw_only=True):
+    """The turn that did not stand."""
+
+    replay: TurnLink
+    """The turn that has started in its place."""
+
+
+class ReplayRecord(DatedEnvelope, frozen=True, kw_only=True):
+    """A turn is being played again. The new turn's timeline follows when that turn ends."""
+
+    type: Literal["seatwarden.turn.replay.v1"]
+    data: ReplayData
 
 
 class ComparisonData(TurnIdentity, frozen=True, kw_only=True):
@@ -887,6 +904,7 @@ RECORDS: Mapping[str, type] = {
     "turn.timeline": TimelineRecord,
     "turn.late_disconnect": LateDisconnectRecord,
     "turn.late_reconnect": LateReconnectRecord,
+    "turn.replay": ReplayRecord,
     "turn.comparison": ComparisonRecord,
     "hand.end": HandEndRecord,
     "policy": PolicyRecord,

@@ -45,6 +45,7 @@ UNOBSERVED = "unobserved"
 
 The service was down, or no gateway had reported the player, or a long timeline omits the report.
 """
+_AWAY = (Presence.DISCONNECTED, Presence.UNKNOWN, LEFT)
 _MAX_PONG_GAP = 2 * PING_INTERVAL
 """The longest time between two pongs on a working connection: one interval, and one for delays."""
 
@@ -185,15 +186,70 @@ class Connection:
         if was_absent and not (has_acted and may_be_restated):
             return True
 
+        types = Trigger.PLAYER_CONNECTED, Trigger.PLAYER_DISCONNECTED, Trigger.GATEWAY_RESET
+        reports = (event for event in self._own_events if event.presence and event.type in types)
+        changes = [event for event in reports if event not in self._restatements]
+        # Go by the publisher's time, because a reset is dated at the gateway's last heartbeat.
+        return any(not ending.precedes(min(event.sent_at, event.at)) for event in changes)
+
+    @cached_property
+    def _restatements(self) -> list[Event]:
+        """The resets after which a gateway at once reported the player again, and those reports."""
         reports = [event for event in self._own_events if event.presence]
         connects = [event for event in reports if event.type == Trigger.PLAYER_CONNECTED]
         resets = [event for event in reports if event.type == Trigger.GATEWAY_RESET]
-        changes = [event for event in reports if event.type == Trigger.PLAYER_DISCONNECTED]
-        pairs = [pair for pair in product(connects, resets) if _restates(*pair)]
-        restating = [event for pair in pairs for event in pair]
-        changes += [event for event in connects + resets if event not in restating]
-        # Go by the publisher's time, because a reset is dated at the gateway's last heartbeat.
-        return any(not ending.precedes(min(event.sent_at, event.at)) for event in changes)
+        return [event for pair in product(connects, resets) if _restates(*pair) for event in pair]
+
+    @property
+    def was_only_restated(self) -> bool:
+        """Whether the player seemed to reconnect, although their socket had never closed."""
+        return bool(self._restatements) and not self.shows_disconnect
+
+    @property
+    def losses_in_turn(self) -> int:
+        """How often the service lost contact with the player after the turn had started."""
+        was_away = (
+            self._changes[0].presence in _AWAY and self._changes[0].time <= self._timeline.start
+        )
+        return (
+            self._timeline.facts.disconnects - 1 if was_away else self._timeline.facts.disconnects
+        )
+
+    @property
+    def lost_to_gateway(self) -> bool:
+        """Whether the session that ended last is known to have ended on the operator's side."""
+        if not self._timeline.facts.lost_to_gateway:
+            return False
+        # The records of release 2.0 also set that fact if the player had dropped by themselves, a
+        # few seconds before their gateway stopped.
+        report = self.loss_report
+        return report is None or _Change(report.at, Presence.DISCONNECTED, report).is_by_operator
+
+    @cached_property
+    def was_cut_off(self) -> bool:
+        """Whether the operator is known to have ended a live connection before the turn's end."""
+        doubtful = self._find_change_before(self._end) if self.uncertain_disconnect else None
+        lost_at = self._timeline.facts.disconnected_at
+        if lost_at and self.lost_to_gateway and not doubtful and not self._ending.precedes(lost_at):
+            return True
+        presence = UNOBSERVED
+        for change in sorted(self._changes, key=lambda change: change.time):
+            is_loss = change.presence in _AWAY and presence not in _AWAY and change is not doubtful
+            if is_loss and change.is_by_operator and (not self._end or change.time < self._end):
+                return True
+            presence = change.presence
+        return False
+
+    def was_connected(self, since: str, until: str) -> bool:
+        """Return whether the player is known to have been connected throughout a period."""
+        timeline = self._timeline
+        if timeline.omitted_entries and timeline.facts.disconnects:
+            return False
+        changes = sorted(self._changes, key=lambda change: change.time)
+        earlier = [item for item in changes if elapsed(since, item.time) <= CLOCK_TOLERANCE]
+        within = [item for item in changes[len(earlier) :] if item.time < until]
+        known = earlier[-1:] + within
+        return bool(earlier) and all(change.presence == Presence.CONNECTED for change in known)
 
     def is_leave_at(self, time: str | None) -> bool:
         """Return whether the session that ended at a time did so because the player left."""
@@ -268,7 +324,7 @@ class Connection:
         interruptions = []
         loss = None
         for change in sorted(self._changes, key=lambda change: change.time):
-            if change.presence in (Presence.DISCONNECTED, Presence.UNKNOWN, LEFT):
+            if change.presence in _AWAY:
                 loss = loss or change
             elif loss:
                 is_join = loss.presence == LEFT or elapsed(start, change.time) <= CLOCK_TOLERANCE
@@ -430,7 +486,7 @@ class Connection:
         is_own = event.payload.player_id in (None, self._timeline.player_id)
         return is_own and event.verdict == "applied"
 
-    @property
+    @cached_property
     def _own_events(self) -> list[Event]:
         return [event for event in self._timeline.events if self._concerns_player(event)]
 

@@ -17,6 +17,7 @@ from actors.contract.audit import (
     CHOICE_NOT_COUNTED,
     LEFT_TO_ENGINE,
     NOT_COVERED,
+    PROTECTED_ENTRIES,
     Advice,
     CutOff,
     Decision,
@@ -35,15 +36,17 @@ from actors.contract.audit import (
 )
 from actors.explain.answer import explain_sentences
 from actors.explain.ending import Ending, How
+from actors.explain.faults import Fault
 from actors.explain.phrases import (
-    FAULTS,
     UNCOVERED_REASONS,
+    describe_fault,
     describe_hold,
     describe_late_disconnect,
     describe_late_reconnect,
     describe_outage,
     describe_stop,
     format_applied,
+    format_certainty,
     format_interval,
     session_name,
 )
@@ -102,7 +105,7 @@ class Line(NamedTuple):
     indent: int = 0
 
 
-class _Row(NamedTuple):
+class Row(NamedTuple):
     """One entry's row in the table of a timeline."""
 
     label: str
@@ -196,13 +199,14 @@ def _format_timeline(story: Story, *, verbose: bool) -> Iterator[Line]:
     for entry in story.timeline.entries:
         if not verbose and _is_routine(entry):
             continue
+        row = describe_entry(entry, story)
         if isinstance(entry, Unknown):
-            yield Line(f"Unknown entry {entry.name!r}. Upgrade seatwarden to read it.", "dim")
+            yield Line(f"{row.label} {row.details}", row.style)
             continue
 
-        row = _event_row(entry, story) if isinstance(entry, Event) else _row(entry, story)
-        offset = f"{elapsed(story.timeline.start, entry.at) / SECOND:.1f} s"
-        text = _ROW.format(format_time_of_day(entry.at), offset, row.label, row.details)
+        time = find_row_time(entry, story)
+        offset = f"{elapsed(story.timeline.start, time) / SECOND:.1f} s"
+        text = _ROW.format(format_time_of_day(time), offset, row.label, row.details)
         yield Line(text.rstrip(), row.style, _DETAILS_COLUMN)
         if verbose:
             yield from _format_raw_fields(to_builtins(entry))
@@ -214,8 +218,18 @@ def _timeline_notes(story: Story, *, verbose: bool) -> Iterator[str]:
     ignored = [event for event in story.timeline.events if event.verdict == "ignored"]
     if ignored and not verbose:
         yield f"{pluralize(len(ignored), 'ignored event')} hidden. Use --verbose to show all."
-    if omitted := story.timeline.omitted_entries:
-        yield f"The timeline was too long to keep in full. Entries dropped: {omitted}."
+    if note := describe_omissions(story):
+        yield note
+
+
+def describe_omissions(story: Story) -> str | None:
+    """State why a timeline lacks some entries, if it does."""
+    timeline = story.timeline
+    if not timeline.omitted_entries:
+        return None
+    if len(timeline.entries) < PROTECTED_ENTRIES and timeline.opening is None:
+        return "Only the action was kept, because nothing else had happened in the turn."
+    return f"The timeline was too long to keep. Entries dropped: {timeline.omitted_entries}."
 
 
 def _is_routine(entry: Entry) -> bool:
@@ -237,54 +251,66 @@ def _format_raw_fields(entry: Json) -> Iterator[Line]:
             yield Line(label + text, "dim", len(label))
 
 
-def _row(entry: KnownEntry, story: Story) -> _Row:
+def find_row_time(entry: KnownEntry, story: Story) -> str:
+    """Return the time to show for an entry. A hold's own time is when it was last prolonged."""
+    return max(entry.start, story.timeline.start) if isinstance(entry, Hold) else entry.at
+
+
+def describe_entry(entry: Entry, story: Story) -> Row:
+    """Word one entry for the table of a timeline, in a terminal or in the console."""
+    if isinstance(entry, Unknown):
+        return Row("Unknown entry", f"{entry.name!r}. Upgrade seatwarden to read it.", "dim")
+    return _event_row(entry, story) if isinstance(entry, Event) else _row(entry, story)
+
+
+def _row(entry: KnownEntry, story: Story) -> Row:
     match entry:
         case Transition():
             label = _STATE_LABELS.get(entry.to, _humanize(entry.to))
-            row = _Row(label, _format_transition(entry) + _format_allowances(entry), "cyan")
+            row = Row(label, _format_transition(entry) + _format_allowances(entry), "cyan")
         case Decision():
             label = "Shadow decision" if story.ending.is_shadow else "Decision"
             action = _format_action(entry.action, entry.card)
-            row = _Row(label, action + _format_allowances(entry), "bold red")
+            row = Row(label, action + _format_allowances(entry), "bold red")
         case Outage():
             row = _outage_row(entry, story)
         case CutOff():
-            row = _Row("Player cut off", f"the clock stops {describe_stop(entry)}", "magenta")
+            row = Row("Clock stopped", describe_stop(entry), "magenta")
         case Hold():
             details = f"{describe_hold(entry)}, {_format_new_deadline(entry.until)}"
-            row = _Row("Turn held", details, "magenta")
+            row = Row("Turn held", details, "magenta")
         case Advice():
-            row = _Row("Advice to engine", _format_advice(entry))
+            row = Row("Advice to engine", _format_advice(entry))
         case Uncovered():
-            row = _Row("Left to engine", UNCOVERED_REASONS.get(entry.reason, entry.reason))
+            row = Row("Left to engine", UNCOVERED_REASONS.get(entry.reason, entry.reason))
         case LateDisconnect():
             label = "Player left" if entry.is_leave else "Late disconnect"
             late = story.connection.with_last_contact(entry)
-            row = _Row(label, describe_late_disconnect(late), "yellow")
+            row = Row(label, describe_late_disconnect(late), "yellow")
         case LateReconnect():
-            row = _Row("Late reconnect", describe_late_reconnect(entry), "yellow")
+            row = Row("Late reconnect", describe_late_reconnect(entry), "yellow")
     return row
 
 
-def _outage_row(entry: Outage, story: Story) -> _Row:
+def _outage_row(entry: Outage, story: Story) -> Row:
     if story.ending.uncovered and entry.until is None:
         # The service had left the turn to the engine, so the outage stopped no clock.
-        return _Row("Outage or handover", format_interval(entry.start, entry.end), "magenta")
+        return Row("Outage or handover", format_interval(entry.start, entry.end), "magenta")
     details = f"{describe_outage(entry)}, {_format_new_deadline(entry.until)}"
-    return _Row("Clock adjusted", details, "magenta")
+    return Row("Clock adjusted", details, "magenta")
 
 
-def _event_row(entry: Event, story: Story) -> _Row:
+def _event_row(entry: Event, story: Story) -> Row:
     name = entry.type or "message"
     label = "Action reported" if name == "turn.acted" else _humanize(name)
     if entry.verdict == "refused":
         sender = f" from user {entry.user}" if entry.user else ""
         details = f"{name}{sender} ({entry.code}): {entry.reason}"
-        return _Row("Refused", details, "yellow")
+        return Row("Refused", details, "yellow")
     if entry.verdict == "ignored":
-        return _Row("Ignored", name, "dim")
+        return Row("Ignored", name, "dim")
     if name in _GATEWAY_LABELS:
-        return _Row(_GATEWAY_LABELS[name], entry.source)
+        return Row(_GATEWAY_LABELS[name], entry.source)
 
     if entry.is_leave:
         label = "Player left"
@@ -292,7 +318,7 @@ def _event_row(entry: Event, story: Story) -> _Row:
     phrases += _describe_payload(entry, story)
     if entry.transition_id in (LEFT_TO_ENGINE, ALREADY_PAUSED) and story.timeline.is_foreign(entry):
         phrases.append(f"from another process ({entry.source})")
-    return _Row(label, ", ".join(phrases))
+    return Row(label, ", ".join(phrases))
 
 
 def _describe_other_ids(payload: Payload, story: Story) -> Iterator[str]:
@@ -440,7 +466,7 @@ def summarize_decisions(decisions: list[PublishedDecision]) -> str:
     return f"{pluralize(len(decisions), 'decision')}, {len(unapplied)} unapplied"
 
 
-def format_loss(story: Story) -> str:
+def format_loss(story: Story, fault: Fault) -> str:
     """Format a turn that a player lost while the operator was at fault, on one line."""
     timeline = story.timeline
     action = story.ending.action or "no action reported"
@@ -448,11 +474,10 @@ def format_loss(story: Story) -> str:
         action = timeline.decision.action
     elif timeline.decision and story.ending.how is How.UNCONFIRMED:
         action = f"{timeline.decision.action} (not confirmed)"
-    fault = story.loss or ""
     ids = f"turn {timeline.turn_id}, hand {timeline.hand_id}, player {timeline.player_id}"
     return escape_unprintable(
         f"{story.time[:10]} {format_time_of_day(story.time)}  {timeline.table_id}/{timeline.seat}"
-        f"  {action}  {FAULTS.get(fault, fault)}  {ids}"
+        f"  {action}  {format_certainty(fault)}: {describe_fault(fault)}  {ids}"
     )
 
 

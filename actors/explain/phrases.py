@@ -37,21 +37,17 @@ TOO_LATE: Mapping[str, str] = {
 }
 FAULTS: Mapping[str, str] = {
     faults.LOST_ACTION: "the engine lost the player's action, and the turn was started again",
-    faults.RESTART: "the engine was restarted or replaced during the turn",
-    faults.NO_GATEWAY: "no gateway was serving",
+    faults.RESTART: "an engine restarted the table during this turn or the player's previous one",
+    faults.NO_GATEWAY: "no player could reach the room",
     faults.FALLBACK: "the engine had to end the turn without the policy",
-    faults.LATE_REPORT: "a gateway reported a disconnect or a reconnect too late",
+    faults.LATE_REPORT: "a gateway reported a change in the player's connection too late",
     Impairment.GATEWAY_SILENT: "a gateway of the player's stopped sending heartbeats",
-    Impairment.GATEWAY_RESET: "a gateway of the player's was reset or stopped",
+    Impairment.GATEWAY_RESET: "a gateway of the player's stopped, or lost its connections",
     Impairment.OUTAGE: "the service or its broker was unavailable",
     Impairment.HANDOVER: "the table was without a worker for a time",
     Impairment.CLOCK_STEP: "the worker's clock jumped",
     Impairment.LATE_START: "the turn's start reached the service late",
     Impairment.LATE_EVENT: "a pause, resume or extension reached the service late",
-}
-_HOLD_CAUSES: Mapping[str, str] = {
-    Impairment.GATEWAY_SILENT: "the last one had stopped sending heartbeats",
-    Impairment.GATEWAY_RESET: "the last one had shut down or lost its players",
 }
 COVERAGE_SUBJECTS = {"format": "game format", "kind": "kind of turn", "variant": "poker variant"}
 UNCOVERED_REASONS: Mapping[str, str] = {
@@ -64,6 +60,16 @@ UNCOVERED_REASONS: Mapping[str, str] = {
     REFUSED: "the service refused the event that started it",
     LOST: "the service had lost it, or had never received a valid start",
 }
+
+
+def describe_fault(fault: faults.Fault) -> str:
+    """State what failed."""
+    return FAULTS.get(fault.cause, fault.cause)
+
+
+def format_certainty(fault: faults.Fault) -> str:
+    """Return the word with which lists mark how sure a fault is."""
+    return "certain" if fault.is_certain else "possible"
 
 
 def session_name(story: Story, session: Session) -> str:
@@ -107,9 +113,11 @@ def describe_stop(entry: CutOff) -> str:
 
 
 def describe_hold(hold: Hold) -> str:
-    """State when a hold began, and why. The last gateway was lost some seconds earlier."""
-    cause = _HOLD_CAUSES.get(hold.cause, hold.cause)
-    return f"no gateway was serving from {format_time_of_day(hold.start)}, because {cause}"
+    """State when a hold began. Only silence shows that a gateway had failed, and not a proxy."""
+    text = f"no player could reach the room from {format_time_of_day(hold.start)}"
+    if hold.cause == Impairment.GATEWAY_SILENT:
+        text += ", after a gateway had stopped sending heartbeats"
+    return text
 
 
 def describe_outage(entry: Outage) -> str:

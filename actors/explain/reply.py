@@ -2,6 +2,8 @@
 
 Like the operator's explanation in `answer`, the reply depends only on the turn's `Story`, and
 follows the rules in that module's docstring. The module `ending` defines the terms used here.
+
+A reply admits a fault only if that is certain (see `faults`). Otherwise it states what happened.
 """
 
 from collections.abc import Iterator, Mapping
@@ -11,9 +13,11 @@ from actors.contract.audit import (
     CutOff,
     Decision,
     EarlierTurn,
+    Hold,
     LateDisconnect,
     Replay,
 )
+from actors.explain import faults
 from actors.explain.ending import Ending, How
 from actors.explain.phrases import (
     TOO_LATE,
@@ -58,6 +62,10 @@ _ACTION_NAMES: Mapping[str, str] = {
     "raise": "raise",
     "sit_out": "sit out",
 }
+_OUR_FAULT = ", because of a fault on our side"
+_ADMITTED_ELSEWHERE = (faults.LOST_ACTION, faults.FALLBACK, faults.LATE_REPORT)
+"""The faults that the sentence which describes them also admits."""
+_GATEWAY_LOSSES = (Trigger.GATEWAY_RESET, Trigger.GATEWAY_EXPIRED)
 _REPORTED_ABSENT = "When your turn started, our records did not show you as connected"
 
 
@@ -91,6 +99,7 @@ def _explain_own_action(story: Story) -> Iterator[str]:
         yield from _describe_interruption(story)
         yield f"You acted{_format_applied(story.ending)} at {_format_time(story.ending.at)}."
         yield from _describe_time_bank(story)
+        yield from _describe_faults(story)
 
 
 def _explain_timeout(story: Story) -> list[str]:
@@ -98,7 +107,9 @@ def _explain_timeout(story: Story) -> list[str]:
     ending = story.ending
     outcome = _describe_outcome(story)
     if not outcome:
-        return list(_describe_cancellation(story)) if story.was_restarted else []
+        if not story.was_restarted:
+            return []
+        return [*_describe_cancellation(story), *_describe_faults(story)]
 
     decision = ending.awaited_decision
     sentences: list[str] = []
@@ -129,15 +140,20 @@ def _explain_timeout(story: Story) -> list[str]:
     sentences += _describe_return_after_closing(story)
     sentences += _describe_time_bank(story)
 
-    if decision:
-        sentences += _describe_faults(story)
-    if ending.uncovered in NOT_COVERED:
-        sentences.append("Our disconnection rules do not apply to this game or kind of turn.")
-    elif ending.how is How.FALLBACK or (ending.uncovered and not ending.is_shadow):
-        sentences.append(
-            "Our disconnection rules could not be applied, because of a fault on our side."
-        )
+    sentences += _describe_faults(story)
+    sentences += _describe_late_disconnects(story)
+    sentences += _describe_missing_rules(story)
     return sentences
+
+
+def _describe_missing_rules(story: Story) -> Iterator[str]:
+    ending = story.ending
+    if ending.uncovered in NOT_COVERED:
+        yield "Our disconnection rules do not apply to this game or kind of turn."
+    elif faults.Fault(faults.FALLBACK, is_certain=True) in story.faults:
+        yield f"Our disconnection rules could not be applied{_OUR_FAULT}."
+    elif ending.how is How.FALLBACK or (ending.uncovered and not ending.is_shadow):
+        yield "Our disconnection rules could not be applied to this turn."
 
 
 def _format_time(timestamp: str) -> str:
@@ -193,11 +209,15 @@ def _describe_time_bank(story: Story) -> Iterator[str]:
 
 
 def _describe_holds(story: Story) -> Iterator[str]:
-    if held := story.timeline.facts.held_ms * MILLISECOND:
-        yield (
-            "For a time you could not reach our servers, because of a fault on our side, so we"
-            f" stopped your clock for {_format_seconds(held)}."
-        )
+    timeline = story.timeline
+    if not timeline.facts.held_ms:
+        return
+    starts = [f" from {_format_time(hold.start)}" for hold in timeline.select(Hold)]
+    stopped = _format_seconds(timeline.facts.stopped_ms * MILLISECOND)
+    yield (
+        f"For a time{''.join(starts[:1])}, no player could reach our servers, so we stopped your"
+        f" clock for {stopped}."
+    )
 
 
 def _describe_stops(story: Story) -> Iterator[str]:
@@ -214,10 +234,13 @@ def _describe_stops(story: Story) -> Iterator[str]:
         yield f"An outage on our side stopped your clock for {length}, which did not count."
 
     for entry in story.timeline.select(CutOff):
-        if stops.cut_off:
+        if stops.cut_off and not stops.holds:  # The sentence about holds includes this stop.
             length = _format_seconds(stops.cut_off)
             start = _format_time(max(entry.start, story.timeline.started_at))
-            yield f"To give you time to come back, we stopped your clock for {length} from {start}."
+            purpose = "To give you time to come back"
+            if story.connection.was_only_restated:
+                purpose = "In case you had lost your connection"
+            yield f"{purpose}, we stopped your clock for {length} from {start}."
 
     yield from _describe_holds(story)
     if stops.late_resumes:
@@ -263,7 +286,7 @@ def _describe_uncovered_interruption(story: Story) -> Iterator[str]:
     for interruption in interruptions:
         text = "Our contact with you was interrupted"
         if interruption.by_operator:
-            text += " by a fault on our side"
+            text += " by a fault on our side" if story.connection.was_cut_off else " on our side"
         elif interruption is not interruptions[-1]:
             continue
 
@@ -314,7 +337,7 @@ def _describe_connection(story: Story) -> Iterator[str]:
         yield f"You left the table at {_format_time(left_at)}."
     elif time := story.connection.lost_at:
         is_silent = facts.presence == Presence.UNKNOWN
-        yield _describe_loss(story, time, facts.lost_to_gateway, is_silent)
+        yield _describe_loss(story, time, story.connection.lost_to_gateway, is_silent)
     elif facts.presence == Presence.DISCONNECTED and facts.disconnected_at is None:
         # No gateway reported a session, so there was no contact to lose. The player may have been
         # at the table all the same, if their gateway failed to report them.
@@ -347,10 +370,10 @@ def _describe_uncertain_disconnect(story: Story) -> Iterator[str]:
     yield f"Our last contact with you was at {_format_time(disconnect.since)}."
     yield "We cannot tell whether your connection ended before or after your turn did."
     if disconnect.by_operator:
-        yield "That it ended was our fault, not yours."
+        yield "It ended on our side."
     late = story.connection.late_disconnect
     if story.ending.awaited_decision and late and late.missed != "nothing":
-        yield f"If it ended before, we noticed it {TOO_LATE[late.missed]}, which was our fault."
+        yield f"If it ended before, we noticed it {TOO_LATE[late.missed]}."
 
 
 def _describe_loss(story: Story, date: str, by_operator: bool, is_silent: bool) -> str:
@@ -360,7 +383,8 @@ def _describe_loss(story: Story, date: str, by_operator: bool, is_silent: bool) 
         # For a silent gateway, the time is that of the last heartbeat that the service read. If an
         # outage followed, the gateway may have kept running until the outage ended.
         when = "some time after" if is_silent else "at about"
-        return f"We lost contact with you {when} {at}, because of a fault on our side."
+        cause = _OUR_FAULT if story.connection.was_cut_off else ""
+        return f"We lost contact with you {when} {at}{cause}."
     return f"You were disconnected after our last contact with you at {at}."
 
 
@@ -506,6 +530,8 @@ def _describe_link(link: EarlierTurn | Replay) -> str:
         return "we have no record of an action in it"
     if link.by == How.PLAYER:
         return f"you acted{action} at {time}"
+    if link.by == "decision":
+        return f"the automatic action{action} was taken at {time}, when your time ran out"
     return f"the game acted for you{action} at {time}"
 
 
@@ -537,23 +563,38 @@ def _describe_cancellation(story: Story) -> Iterator[str]:
 
 
 def _describe_faults(story: Story) -> Iterator[str]:
-    if story.is_precaution:
-        yield (
-            "A server that you had used earlier was unavailable, and we cannot tell whether you"
-            " tried to return through it. So you got all the time that our rules allow, and this"
-            " turn does not count against you."
-        )
-    elif story.timeline.facts.impairment:
-        yield (
-            "A fault on our side affected this turn, so you got all the time that our rules allow,"
-            " and it does not count against you."
-        )
-    for entry in story.timeline.select(LateDisconnect):
-        if not story.connection.uncertain_disconnect:
-            yield from _describe_late_disconnect(story.connection.with_last_contact(entry))
+    fault = story.fault
+    if fault is None:
+        return
+    benefit = "you got all the time that our rules allow, and"
+    is_free = story.timeline.facts.impairment and story.ending.awaited_decision
+    if fault.is_certain and is_free:
+        yield f"A fault on our side affected this turn, so {benefit} it does not count against you."
+    elif fault.is_certain and fault.cause not in _ADMITTED_ELSEWHERE:
+        yield "A fault on our side affected this turn."
+    elif is_free:
+        yield _describe_doubt(story, fault)
+        yield f"So {benefit} this turn does not count against you."
 
 
-def _describe_late_disconnect(late: LateDisconnect) -> Iterator[str]:
+def _describe_doubt(story: Story, fault: faults.Fault) -> str:
+    if fault.cause not in faults.GATEWAY_FAILURES:
+        return "We cannot tell whether a disruption on our side affected you."
+    losses = [event for event in story.timeline.events if event.type in _GATEWAY_LOSSES]
+    since = f" from about {_format_time(losses[0].sent_at)}" if losses else ""
+    return (
+        f"A server that you had used earlier was unavailable{since}, and we cannot tell whether you"
+        " tried to return through it."
+    )
+
+
+def _describe_late_disconnects(story: Story) -> Iterator[str]:
+    if story.ending.awaited_decision and not story.connection.uncertain_disconnect:
+        for entry in story.timeline.select(LateDisconnect):
+            yield from _describe_late_disconnect(story, story.connection.with_last_contact(entry))
+
+
+def _describe_late_disconnect(story: Story, late: LateDisconnect) -> Iterator[str]:
     time = _format_time(late.disconnected_at)
     too_late = TOO_LATE[late.missed]
     if late.is_leave:  # `_describe_connection` has stated when the player left.
@@ -562,5 +603,5 @@ def _describe_late_disconnect(late: LateDisconnect) -> Iterator[str]:
         yield f"We had lost contact with you some time after {time}, but noticed it {too_late}."
     else:
         yield f"Our last contact with you was at {time}, but we noticed the disconnect {too_late}."
-    if late.missed != "nothing" or late.by_operator:
+    if story.is_fault_certain and (late.missed != "nothing" or late.by_operator):
         yield "That was our fault, not yours."

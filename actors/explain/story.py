@@ -24,9 +24,9 @@ from actors.contract.audit import (
     Event,
     LateDisconnect,
 )
-from actors.explain import faults
 from actors.explain.connection import Connection
 from actors.explain.ending import NOTABLE_DELAY, REPLACED, Ending, How, find_ending
+from actors.explain.faults import Fault, find_faults, was_restarted
 from actors.explain.record import HIDDEN_CARD, Json, Timeline, elapsed
 from actors.explain.stops import Stops, measure_stops, select_late_resumes
 from statecharts.admission import Admission
@@ -145,25 +145,30 @@ class Story:
     # -- Who was at fault?
 
     @cached_property
-    def fault(self) -> str | None:
-        """The gravest of the operator's failures that are known to have affected the turn."""
-        return next(faults.find_faults(self.timeline, self.ending, self.connection), None)
+    def faults(self) -> list[Fault]:
+        """The operator's failures that affected the turn or may have. The first matters most."""
+        return find_faults(self.timeline, self.ending, self.connection)
 
     @property
-    def is_precaution(self) -> bool:
-        """Whether the turn is free although no failure is known to have affected the player."""
-        return faults.is_precaution(self.timeline, self.connection)
+    def fault(self) -> Fault | None:
+        """The fault that the headline and the list of losses name."""
+        return next(iter(self.faults), None)
+
+    @property
+    def is_fault_certain(self) -> bool:
+        """Whether a failure is known to have affected the turn. Only then is one admitted."""
+        return self.fault is not None and self.fault.is_certain
 
     @property
     def was_restarted(self) -> bool:
         """Whether another engine closed the turn when it took the table over."""
-        return faults.was_restarted(self.timeline, self.ending)
+        return was_restarted(self.timeline, self.ending)
 
     @property
-    def loss(self) -> str | None:
+    def loss(self) -> Fault | None:
         """The operator's fault, if the turn then ended for good without the player's action."""
         ending = self.ending
-        if self.timeline.replay or ending.how is How.PLAYER or ending.is_shadow:
+        if self.timeline.replay or ending.how is How.PLAYER:
             return None
         is_timeout = ending.is_action or ending.awaited_decision is not None
         return self.fault if is_timeout or self.was_restarted else None

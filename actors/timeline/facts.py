@@ -140,5 +140,13 @@ def _find_loss(sessions: Sessions, player: int, presence: Presence) -> Session |
 
 
 def _has_failed(session: Session) -> bool:
-    has_ended = session.end is not None and session.end.is_by_operator
-    return has_ended or session.status is SessionStatus.SUSPENDED
+    end = session.end
+    if session.status is SessionStatus.SUSPENDED:
+        return True
+    if end is None or not end.is_by_operator:
+        return False
+    # A gateway that stops is also held responsible for the disconnects of its last seconds (see
+    # `presence.attribute_to_reset`). That makes the turn free, but does not show who was at fault.
+    return not any(
+        seen.date == end.date and not seen.is_by_operator for seen in session.disconnects
+    )

@@ -150,6 +150,7 @@ class LateReport(NamedTuple):
                 trigger=self.trigger,
                 gateway=self.gateway,
                 reconnected_at=to_rfc3339(self.date),
+                in_time=self.date <= self.timeout.decided_at,
                 user=self.user,
             )
         return audit.LateDisconnectData(

@@ -30,6 +30,7 @@ from actors.timeline.gaps import Gap
 from actors.timeline.hands import DiscardHand, HandEnd, follow_hand
 from actors.timeline.late_reports import LateReport
 from actors.timeline.recording import SeatRecording, remember_user
+from actors.timeline.replays import ReplayStart
 from actors.timeline.shadow import Comparison
 from actors.timeline.timeline import Timeline, empty_timeline
 from actors.timeline.timeouts import remember_timeout
@@ -41,7 +42,7 @@ from statecharts.messages.events import Event
 from statecharts.messages.payloads import DiscardTurn, SessionPayload
 from statecharts.model.step import TimerFired
 
-AuditRecord = Timeline | LateReport | Comparison | HandEnd | Gap
+AuditRecord = Timeline | ReplayStart | LateReport | Comparison | HandEnd | Gap
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,35 +1,39 @@
 """Recognize a turn that is played again.
 
-An engine can crash after it has reported a turn's action, but before it has saved that action. Its
-successor then starts the turn again, with a new turn id and the same hand id. That new turn is a
+An engine can crash, or its save can fail, after it has reported a turn's action. That engine or its
+successor then opens the table, and starts the turn again with a new turn id. That new turn is a
 *replay*. Without a link between the two, the archive would show a fold that did not stand, or blame
 a player whose call was lost for timing out.
 
 So a seat remembers its last turn. A replay's timeline names that turn, and both are recorded.
+A short record announces the replay as soon as it starts, because its timeline can take minutes.
 `actors.archive.turns` follows the link when it loads the earlier turn.
 """
 
 from collections.abc import Iterator, Mapping
 from decimal import Decimal
 from functools import lru_cache
-from typing import Any
+from typing import Any, Final, NamedTuple
 
+from msgspec import to_builtins
 from msgspec.structs import replace
 
 from actors.contract import audit
 from actors.timeline.timeline import EventEntry, JsonEntry, Timeline, TransitionEntry, optional_time
 from statecharts.admission import Admission
-from statecharts.base.digests import checksum32, digest64
+from statecharts.base.digests import checksum32, digest64, digest128
 from statecharts.base.states import State, Trigger
 from statecharts.base.time import MILLISECOND, from_rfc3339, to_rfc3339
 from statecharts.machine import Outcome
 from statecharts.messages.events import Event
+from statecharts.messages.outputs import to_cloudevent
 from statecharts.messages.payloads import TurnActed
 from statecharts.model.presence import Presence
 from statecharts.model.step import Change
 from statecharts.model.stored import Stored
 from statecharts.policies.rules import Action, is_name_of
 
+TYPE: Final = "seatwarden.turn.replay.v1"
 _SITUATION_FIELDS = ("street", "to_call", "contributed", "pots")
 _ACTED = Admission.ACTED.id
 
@@ -71,6 +75,32 @@ class LastTurn(Stored, frozen=True):
     action: str | None = Action.FOLD.value
     ended_at: int | None = None
     unrecorded: Unrecorded | None = None
+    opened_us: int | None = None
+    """When `engine` had opened the table, if that is known."""
+
+
+class ReplayStart(NamedTuple):
+    """The audit record that announces a replay. It has the ids of the earlier turn."""
+
+    replay: Timeline
+    earlier: audit.EarlierTurn
+    at: int
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the CloudEvent, as JSON types."""
+        replay = self.replay
+        data = audit.ReplayData(
+            table_id=replay.table_id,
+            seat=replay.seat,
+            hand_id=replay.hand_id,
+            turn_id=self.earlier.turn_id,
+            player_id=replay.player_id,
+            started_at=self.earlier.started_at,
+            replay=audit.TurnLink(turn_id=replay.turn_id, started_at=to_rfc3339(replay.started_at)),
+        )
+        id_ = digest128(TYPE, replay.table_id, replay.seat, replay.turn_id, replay.started_at)
+        subject = f"{replay.table_id}/{replay.seat}"
+        return to_cloudevent(TYPE, id_, self.at, subject, to_builtins(data))
 
 
 def follow_ending(timeline: Timeline) -> LastTurn:
@@ -90,7 +120,7 @@ def follow_ending(timeline: Timeline) -> LastTurn:
     if link := timeline.replay_of:
         # Another crash may have interrupted the replay. Keep the action that was lost at first.
         last = replace(last, engine=None)
-        if link.by and link.ended_at:
+        if link.by == "player" and link.ended_at:
             ended_at = from_rfc3339(link.ended_at)
             last = replace(last, by=link.by, action=link.action, ended_at=ended_at)
     return last
@@ -141,6 +171,7 @@ def _remember(
         action=action,
         ended_at=ended_at,
         unrecorded=unrecorded,
+        opened_us=timeline.opened_us,
     )
 
 
@@ -158,7 +189,7 @@ def mark_replay(timeline: Timeline, last: LastTurn | None, *, is_refused: bool =
         is_refused: Whether the turn's start was refused. It may then be a delayed start of an
             earlier turn, or belong to a new hand that has reused the id.
     """
-    if last is None or last.engine == _find_engine(timeline):
+    if last is None or _has_same_opening(timeline, last):
         return timeline
     is_same_hand = last.hand == digest64(timeline.hand_id)
     is_same_player = last.player == digest64(timeline.player_id)
@@ -183,6 +214,13 @@ def mark_replay(timeline: Timeline, last: LastTurn | None, *, is_refused: bool =
     if start.get("street") or timeline.cards or has_bet or Decimal(start.get("to_call", 0)):
         return replace(timeline, replay_of=link)
     return replace(timeline, follows=link)
+
+
+def _has_same_opening(timeline: Timeline, last: LastTurn) -> bool:
+    """Return whether one engine has run the table without a break since the seat's last turn."""
+    if last.opened_us and timeline.opened_us and last.opened_us != timeline.opened_us:
+        return False
+    return last.engine == _find_engine(timeline)
 
 
 def rebuild_record(last: LastTurn | None, later: Timeline) -> Iterator[Timeline]:

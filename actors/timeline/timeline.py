@@ -245,6 +245,8 @@ class Timeline(Stored, frozen=True):
     replaced_policy: audit.ReplacedPolicy | None = None
     replay_of: audit.EarlierTurn | None = None
     follows: audit.EarlierTurn | None = None
+    opened_us: int | None = None
+    """When the engine that started the turn had opened the table, if it has reported that."""
 
     @property
     def id(self) -> str:

@@ -17,6 +17,7 @@ from actors.archive.queries import TurnFilter
 from actors.archive.records import MALFORMED
 from actors.archive.report import build_report
 from actors.archive.verification import verify
+from actors.explain.faults import Fault
 from actors.explain.formatting import format_loss
 from statecharts.base.time import SECOND
 from statecharts.messages.outputs import DecisionMade
@@ -91,7 +92,7 @@ def test_every_story_can_be_printed(seed):
         except MALFORMED:
             continue
         assert list(format_turn(record, verbose=True))
-        assert format_loss(story)
+        assert format_loss(story, story.fault or Fault("outage", is_certain=False))
         assert json.dumps(summarize_record(record))
         assert json.dumps(describe_record(record["data"]))
 
@@ -107,12 +108,18 @@ class Move:
     crash: str | None
     is_free_check: bool = False
     """Whether there is nothing to call. A replay keeps the situation of its turn."""
+    is_same_engine: bool = False
+    """Whether only the save fails, so that the same engine opens the table again."""
+    is_long_crash: bool = False
+    """Whether the engine is down for so long that the service decides the open turn."""
 
 
 MOVES = st.builds(
     Move,
     st.sampled_from(["call", "slow call", "timeout", "other action", "hand ends", "fallback"]),
     st.sampled_from([None, None, "before acting", "before saving", "after saving"]),
+    st.booleans(),
+    st.booleans(),
     st.booleans(),
 )
 
@@ -126,6 +133,9 @@ class Room:
     )
     now: float = 0
     engine: int = 0
+    opening: int = 1
+    interrupted: set = field(default_factory=set)
+    """The turns that were started again because the engine had failed before any action."""
     saved: dict = field(default_factory=dict)
     """The ledger: by turn, who chose the action that stood, and its name."""
     undone: dict = field(default_factory=dict)
@@ -142,7 +152,9 @@ class Room:
         fields = {"hand_id": "h0", "turn_id": turn_id, "player_id": "p9", "format": "cash"}
         amounts = {"contributed": 50, "pots": [450], "big_blind": 100}
         times = {"turn_seconds": 20, "time_bank_seconds": 5}
-        self.send("turn.started", {**fields, **amounts, **times, **situation})
+        self.send(
+            "turn.started", {**fields, **amounts, **times, **situation, "opened_us": self.opening}
+        )
 
     def play(self, moves):
         self.driver.send(TimedEvent("player.connected", 0, SESSION, source="/gw"))
@@ -156,6 +168,8 @@ class Room:
             self.start(turn_id, situation)
             if has_lost_click:
                 self.lost_clicks.add(turn_id)
+            if self.undone.get(f"u{number - 1}") == (None, None):
+                self.interrupted.add(turn_id)
             by, action = self.end(turn_id, situation, move)
             if move.crash in ("before acting", "before saving"):
                 self.undone[turn_id] = by, action
@@ -167,7 +181,9 @@ class Room:
                 if action in ("fold", None):
                     hand += 1
             if move.crash:
-                self.engine += 1
+                self.opening += 1
+                if not (move.is_same_engine and move.crash == "before saving"):
+                    self.engine += 1
                 self.driver.fail_over()
             if move.crash == "before acting":
                 self.send("turn.cancelled", {"turn_id": turn_id})
@@ -175,7 +191,7 @@ class Room:
     def end(self, turn_id, situation, move):
         """Play a turn to its end, and return who chose which action."""
         if move.crash == "before acting":
-            self.now += 2
+            self.now += 40 if move.is_long_crash else 2
             return None, None
         by = "player"
         action = "call" if situation["to_call"] else "check"
@@ -239,4 +255,8 @@ def test_no_reply_contradicts_the_ledger(moves):
     lost = {record["data"]["turn_id"] for record in losses}
     assert lost == {row["turn_id"] for row in rows if row["fault"]}
     timeouts = {turn_id for turn_id, (by, _) in room.saved.items() if by != "player"}
-    assert room.lost_clicks & timeouts <= lost <= timeouts
+    assert (room.lost_clicks | room.interrupted) & timeouts <= lost <= timeouts
+    for row in rows:
+        if row["fault"]:  # The player never disconnects, so no fault is in doubt.
+            assert row["certainty"] == "certain"
+            assert "fault" in pages[row["turn_id"]]["reply"]

@@ -17,6 +17,7 @@ from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.broker.topology import shared_topology
 from actors.broker.transport import Connection, Message
 from actors.timeline import audit_messages
+from actors.timeline.replays import ReplayStart
 from tests.support.stories import read_story
 from tests.support.timelines import ShardDriver
 
@@ -24,7 +25,8 @@ from tests.support.timelines import ShardDriver
 async def publish(connection: Connection, driver: ShardDriver) -> None:
     """Write outputs and timelines to the audit stream, as a worker does."""
     outputs = [output.cloudevent() for output in driver.outputs]
-    records = [*outputs, *driver.records, *driver.late_reports]
+    replays = [item.as_json() for item in driver.shard.records if isinstance(item, ReplayStart)]
+    records = [*outputs, *driver.records, *driver.late_reports, *replays]
     for message in audit_messages.encode(records, driver.shard.policies.by_digest):
         await connection.publish(message)
 

@@ -16,7 +16,7 @@ const LATE_REPORTS = { late_disconnect: "late disconnect", late_reconnect: "late
 const TICK_SECONDS = [0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 30, 60, 120, 300, 600];
 
 /** Return the timestamp of a timeline entry. For an event this is its arrival time. */
-export const getEntryTime = (entry) => entry.arrival ?? entry.at ?? entry.deadline ?? null;
+const getEntryTime = (entry) => entry.arrival ?? entry.at ?? entry.deadline ?? null;
 
 /** Render a turn's timeline entries, each of which must have a `number` to display.
     `connection` lists the periods of the player's presence. `start` is the turn's start in
@@ -198,7 +198,7 @@ function drawStates({ states, pauses, stops, holds, outages }, toX) {
       return drawBand("clock stopped", "outage", toX(start), toX(end), top, true);
     }),
     holds.map(({ start, end }) =>
-      drawBand("held: no gateway", "outage", toX(start), toX(Math.min(end, turnEnd)), top, true),
+      drawBand("held", "outage", toX(start), toX(Math.min(end, turnEnd)), top, true),
     ),
     outages.map(({ start, end }) => drawBand("outage", "outage", toX(start), toX(end), top, true)),
   ];

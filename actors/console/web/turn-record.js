@@ -8,7 +8,6 @@ import {
   renderId,
   renderNotice,
   renderProperties,
-  renderState,
   renderTable,
 } from "./components.js";
 import { createDiagramView } from "./diagram.js";
@@ -18,12 +17,9 @@ import {
   NO_VALUE,
   formatDateTime,
   formatDuration,
-  formatPreciseTime,
   formatPresence,
-  humanize,
-  isLeave,
 } from "./format.js";
-import { getEntryTime, renderTimeline } from "./timeline.js";
+import { renderTimeline } from "./timeline.js";
 
 const SESSION_STATUSES = {
   live: "open",
@@ -68,7 +64,7 @@ export function renderTurn(turn, headingTag = "h2") {
       Decision: decision && !turn.ending?.rule ? renderDecision(decision) : null,
       "Rule source": turn.rule_source && printable(turn.rule_source),
       "At the deadline": atDeadline && formatPresence(atDeadline.presence),
-      "Held for": record.facts?.held_ms ? formatDuration(record.facts.held_ms) : null,
+      "Held for": record.facts?.held_ms ? formatDuration(record.facts.stopped_ms) : null,
       Delay: decision && renderDelay(decision.late_ms),
     }),
     sessions.length > 0 && renderSessions(sessions),
@@ -76,9 +72,8 @@ export function renderTurn(turn, headingTag = "h2") {
     el(headingTag, {}, "Timeline"),
     renderTimeline(entries, turn.connection, Date.parse(start)),
     el(headingTag, {}, "Events"),
-    renderEntries(entries, Date.parse(start)),
-    record.omitted_entries > 0 &&
-      el("p", { class: "muted" }, `Entries omitted from the middle: ${record.omitted_entries}`),
+    renderRows(turn.rows, record.entries, Date.parse(start)),
+    turn.omissions && el("p", { class: "muted" }, turn.omissions),
     transitions.length > 0 && [el(headingTag, {}, "Statechart path"), renderPath(turn, transitions)],
   ];
 }
@@ -129,141 +124,28 @@ function renderSessions(sessions) {
   );
 }
 
-function renderEntries(entries, start) {
+/** Render the rows that the server has worded. Each expands to the fields of its entry. */
+function renderRows(rows, entries, start) {
   const formatElapsed = (time) =>
     time ? `${((Date.parse(time) - start) / 1000).toFixed(3)} s` : NO_VALUE;
   const columns = [
-    { label: "#", className: "nowrap", render: ({ entry }) => entry.number },
-    {
-      label: "Elapsed",
-      className: "nowrap",
-      render: ({ entry }) => formatElapsed(getEntryTime(entry)),
-    },
-    { label: "Entry", className: "column-entry", render: ({ title }) => title },
-    {
-      label: "Details",
-      className: "column-details",
-      render: ({ entry, properties }) =>
-        el(
-          "details",
-          { "data-key": `entry-${entry.number}` },
-          el("summary", {}, printable(entry.reason ?? "Details")),
-          renderProperties(properties),
-          renderProperties(formatValues(entry.payload ?? {})),
-        ),
-    },
+    { label: "#", className: "nowrap", render: ({ number }) => number },
+    { label: "Elapsed", className: "nowrap", render: ({ time }) => formatElapsed(time) },
+    { label: "Entry", className: "column-entry", render: ({ label }) => printable(label) },
+    { label: "Details", className: "column-details", render: renderDetails },
   ];
-  const rows = entries.map((entry) => ({ entry, ...describeEntry(entry) }));
-  return el("div", { class: "entries" }, renderTable("Timeline events", columns, rows));
+  const numbered = rows.map((row, index) => ({ ...row, number: index + 1, entry: entries[index] }));
+  return el("div", { class: "entries" }, renderTable("Timeline events", columns, numbered));
 }
 
-/** Return an entry's `title`, and the `properties` that are shown when it is expanded. */
-function describeEntry(entry) {
-  const { kind, number, ...fields } = entry;
-  switch (kind) {
-    case "event":
-      return describeEvent(entry);
-    case "transition":
-      return describeTransition(entry);
-    case "decision":
-      return describeDecision(entry);
-    case "outage":
-      return describeOutage(entry);
-    case "cut_off":
-      return {
-        title: `Player cut off: the clock stops for ${formatDuration(entry.stop_ms)}`,
-        properties: { Start: formatPreciseTime(entry.start) },
-      };
-    case "hold":
-      return describeHold(entry);
-    case "advice":
-      return { title: `Advice: ${humanize(entry.advice)}`, properties: formatValues(fields) };
-    case "late_disconnect":
-      return describeLateDisconnect(fields);
-    case "late_reconnect":
-      return { title: "Reconnect reported late", properties: formatValues(fields) };
-    case "uncovered":
-      return { title: "Left to the game engine", properties: formatValues(fields) };
-    default:
-      return { title: printable(kind), properties: formatValues(fields) };
-  }
-}
-
-function describeEvent(event) {
-  const verdict = event.verdict === "refused" ? "refused" : printable(event.verdict);
-  const isLoss = event.type === "player.disconnected" && !isLeave(event);
-  const name = event.type ? renderId(event.type) : "Malformed message";
-  const timeLabel = isLoss ? "Last pong" : "Event time";
-  return {
-    title: [
-      isLeave(event) ? "Player left the table" : name,
-      verdict !== "applied" && [" ", el("span", { class: "chip warning" }, verdict)],
-    ],
-    properties: {
-      Source: renderId(event.source),
-      [timeLabel]: formatPreciseTime(event.time ?? (event.type && event.effective_time)),
-      "Arrival time": formatPreciseTime(event.arrival),
-      Latency: event.time && formatDuration(Date.parse(event.arrival) - Date.parse(event.time)),
-      "Error code": event.code && renderId(event.code),
-    },
-  };
-}
-
-function describeTransition({ from, to, at, until, trigger, transition_id: id, late_ms: lateMs }) {
-  const duration = until && ` for ${formatDuration(Date.parse(until) - Date.parse(at))}`;
-  return {
-    title:
-      from === to
-        ? [renderState(to), duration ?? " paused"]
-        : [renderState(from), " → ", renderState(to), duration],
-    properties: {
-      Transition: renderId(id),
-      Trigger: renderId(trigger),
-      Deadline: until && formatPreciseTime(until),
-      Delay: lateMs === undefined ? null : renderDelay(lateMs),
-    },
-  };
-}
-
-function describeDecision(decision) {
-  return {
-    title: ["Decision: ", renderDecision(decision)],
-    properties: {
-      Deadline: formatPreciseTime(decision.deadline),
-      Processed: formatPreciseTime(decision.processed_at),
-      Delay: renderDelay(decision.late_ms),
-    },
-  };
-}
-
-function describeLateDisconnect({ disconnected_at: time, ...fields }) {
-  return {
-    title: isLeave(fields) ? "Player left the table, reported late" : "Disconnect reported late",
-    properties: { "Event time": formatPreciseTime(time), ...formatValues(fields) },
-  };
-}
-
-function describeHold({ cause, start, end, until }) {
-  return {
-    title: "Turn held: no gateway was serving",
-    properties: {
-      Cause: renderId(cause),
-      Start: formatPreciseTime(start),
-      "Clock stopped until": formatPreciseTime(end),
-      "New deadline": formatPreciseTime(until),
-    },
-  };
-}
-
-function describeOutage({ start, end, until }) {
-  return {
-    title: Date.parse(end) < Date.parse(start) ? "Service clock set back" : "Outage or handover",
-    properties: {
-      Start: formatPreciseTime(start),
-      End: formatPreciseTime(end),
-      "New deadline": formatPreciseTime(until),
-    },
-  };
+function renderDetails({ number, details, entry: { kind, payload = {}, ...fields } }) {
+  return el(
+    "details",
+    { "data-key": `entry-${number}` },
+    el("summary", {}, printable(details || "Details")),
+    renderProperties(formatValues(fields)),
+    renderProperties(formatValues(payload)),
+  );
 }
 
 /** Prepare arbitrary JSON fields for `renderProperties`. */

@@ -23,6 +23,7 @@ import { SeatTable } from "./seats.js";
 import { renderTurn } from "./turn-record.js";
 
 const ID_PARAMETERS = ["table", "hand", "turn", "player"];
+const MAX_COUNT = 10_000; // As in actors/archive/queries.py
 const LIST_INTERVAL_MS = 3000;
 const TURN_INTERVAL_MS = 1500;
 const EXACT_IDS = "Ids must be exact: the whole id as the game sent it, in the same case.";
@@ -77,20 +78,29 @@ function showLatestDecisions(page) {
 }
 
 function showMatches(page, query) {
-  const title = countMatches(page, query);
+  const title = countMatches(page);
   const hasIds = ["q", ...ID_PARAMETERS].some((name) => query.get(name));
   const empty = page.is_complete
     ? renderNotice("info", "No match", hasIds ? [EXACT_IDS] : [])
     : renderNotice("warning", "Not known yet", [NOT_CURRENT]);
   const pagination = renderPagination(query, page.next_cursor);
-  showList({ ...page, title, notice: page.turns.length === 0 && empty, pagination });
+  const stillOpen =
+    page.still_open && renderNotice("warning", "Some turns ended later", [page.still_open]);
+  const notice = [stillOpen, page.turns.length === 0 && empty];
+  const download = page.turns.length > 0 && page.total !== null && renderDownload(query);
+  showList({ ...page, title, notice, pagination: [pagination, download] });
   announce(title);
 }
 
-function countMatches({ turns, next_cursor: nextCursor, is_complete: isComplete }, query) {
-  if (query.has("before")) return pluralize(turns.length, "older turn");
-  if (nextCursor) return `More than ${formatNumber(turns.length)} turns found`;
-  return `${pluralize(turns.length, "turn")} found${isComplete ? "" : " so far"}`;
+function countMatches({ total, is_complete: isComplete }) {
+  if (total === null) return `More than ${formatNumber(MAX_COUNT)} turns found`;
+  return `${pluralize(total, "turn")} found${isComplete ? "" : " so far"}`;
+}
+
+function renderDownload(query) {
+  const search = new URLSearchParams(query);
+  search.delete("before");
+  return el("p", {}, el("a", { href: `/api/turns.csv?${search}` }, "Download as CSV"));
 }
 
 function showList({ title = "", notice, turns = [], warnings = [], coverage = "", pagination }) {
@@ -113,7 +123,8 @@ function getKey({ table_id: table, seat, hand_id: hand, turn_id: turn, at, open 
 
 function renderOutcome(turn) {
   if (turn.open) return el("span", { class: "chip" }, "In progress");
-  const fault = turn.fault && el("div", { class: "muted" }, `Fault: ${printable(turn.fault)}`);
+  const label = turn.certainty === "certain" ? "Certain fault" : "Possible fault";
+  const fault = turn.fault && el("div", { class: "muted" }, `${label}: ${printable(turn.fault)}`);
   return [renderEnding(turn.ending, turn.is_provisional), fault];
 }
 

@@ -74,7 +74,7 @@ def explain_sentences(
 
     sentences += outcome.describe_replaced_policy(story)
     sentences += timing.describe_outages(story)
-    sentences += timing.describe_impairment(story)
+    sentences += timing.describe_fault(story)
     sentences += timing.describe_time_bank(story)
     if not is_simulated:
         sentences += timing.describe_extra_time(story)

@@ -8,6 +8,7 @@ from actors.contract.audit import (
     Decision,
     EarlierTurn,
     Event,
+    Replay,
 )
 from actors.explain.ending import NOTABLE_DELAY, Ending, How
 from actors.explain.phrases import (
@@ -75,14 +76,10 @@ def describe_replay(story: Story) -> Iterator[str]:
     replay = story.timeline.replay
     if replay is None:
         return
-    action = f" ({replay.action})" if replay.action else ""
-    time = format_time_of_day(replay.ended_at or "")
     if replay.by is None:
         yield "Played again: no action is recorded for the new turn."
-    elif replay.by == How.PLAYER:
-        yield f"Played again: the player acted{action} at {time}."
     else:
-        yield f"Played again: the engine acted for the player{action} at {time}."
+        yield f"Played again: {_describe_link(replay)}."
     yield (
         f"This turn did not stand, because an engine started turn {replay.turn_id} in its"
         f" place at {format_time_of_day(replay.started_at)}."
@@ -96,14 +93,21 @@ def describe_earlier_turn(story: Story) -> Iterator[str]:
         if link.by == How.PLAYER:
             yield f"The player had acted{_format_action(link)}, but the engine lost that action."
     elif link := story.timeline.follows:
-        yield f"Another engine had started the player's previous turn, {link.turn_id}."
+        yield f"The table was restarted after the player's previous turn, {link.turn_id}."
         if link.by:
-            who = "The player" if link.by == How.PLAYER else "The engine"
-            yield f"{who} acted{_format_action(link)} in that turn."
+            yield f"In that turn, {_describe_link(link)}."
         yield "The amounts are the same, and it is not known whether this turn repeats that one."
 
 
-def _format_action(link: EarlierTurn) -> str:
+def _describe_link(link: EarlierTurn | Replay) -> str:
+    if link.by == How.PLAYER:
+        return f"the player acted{_format_action(link)}"
+    if link.by == "decision":
+        return f"time ran out, and the engine applied the decision{_format_action(link)}"
+    return f"the engine acted for the player{_format_action(link)}"
+
+
+def _format_action(link: EarlierTurn | Replay) -> str:
     action = f" ({link.action})" if link.action else ""
     return f"{action} at {format_time_of_day(link.ended_at or '')}"
 
@@ -232,7 +236,8 @@ def _format_reason(story: Story, decision: Decision) -> str:
     if rule == Rule.RIGHTMOST_CARD and story.unmatched_choice:
         return "time ran out with no valid selection, and this was the rightmost card"
     if story.fault and rule in _RULES_THAT_BLAME:
-        return "time ran out in a turn that a failure on the operator's side had affected"
+        verb = "had affected" if story.is_fault_certain else "may have affected"
+        return f"time ran out in a turn that a failure on the operator's side {verb}"
     if rule not in _REASONS:
         return f"rule {rule} applied"
     return _REASONS[rule].format(absent=_format_absence(story))

@@ -37,8 +37,9 @@ def describe_presence_at_deadline(story: Story) -> Iterator[str]:
             yield "The service learned of that too late to give them extra time."
         elif story.timeline.connected_timeout:
             yield "They still counted as connected when the turn ended, and got no extra time."
-    if facts.disconnects > 1:
-        yield f"The service lost contact with the player {facts.disconnects} times in this turn."
+    losses = story.connection.losses_in_turn
+    if losses > 1 and not story.connection.was_only_restated:
+        yield f"The service lost contact with the player {losses} times in this turn."
 
 
 def describe_interruptions(story: Story) -> Iterator[str]:
@@ -48,7 +49,7 @@ def describe_interruptions(story: Story) -> Iterator[str]:
         if since > story.timeline.start:
             loss += f" after {format_time_of_day(since)}"
         if by_operator:
-            loss += " because their gateway fell silent or stopped"
+            loss += " on the operator's side"
         yield f"{loss}, and resumed at {_format_return(until, story.ending)}."
 
 
@@ -89,6 +90,9 @@ def _describe_connected(story: Story) -> Iterator[str]:
             yield from _describe_other_sessions(story, timeout.sessions)
     elif last.type == Trigger.GATEWAY_HEARTBEAT:
         yield f"Gateway {last.source} resumed its heartbeats at {_format_arrival(last)}."
+    elif story.connection.was_only_restated:
+        time = _format_arrival(last)
+        yield f"Gateway {last.source} reported the player as still connected at {time}."
     elif story.connection.had_left(last.effective_time):
         yield f"The player returned to the table at {_format_arrival(last)}."
     else:
@@ -122,8 +126,8 @@ def _describe_absence(story: Story) -> str:
             f"From the player's gateway, the service read no heartbeats after {time}{note}, so it"
             " is not known whether they were connected."
         )
-    if facts.lost_to_gateway:
-        return f"The player's gateway failed or stopped at about {time}{note}."
+    if story.connection.lost_to_gateway:
+        return f"The player's connection was lost on the operator's side at about {time}{note}."
     if story.connection.is_leave_at(date):
         return f"The player left the table at {time}{note}."
 

@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 
 from actors.contract.audit import CutOff, Decision, GracePeriod, Hold, Outage
+from actors.explain import phrases
 from actors.explain.phrases import (
-    FAULTS,
     describe_hold,
     describe_outage,
     describe_stop,
@@ -46,10 +46,12 @@ def describe_postponements(story: Story) -> Iterator[str]:
 
     yield from _describe_holds(story)
     for entry in story.timeline.select(CutOff):
-        if story.timeline.facts.held_ms:
-            yield f"The player was cut off at {format_time_of_day(entry.start)}."
-        elif not story.ending.precedes(entry.at):
+        if story.timeline.facts.held_ms or story.ending.precedes(entry.at):
+            continue
+        if story.is_fault_certain and not story.connection.was_only_restated:
             yield f"The player was cut off, so the turn's clock stopped {describe_stop(entry)}."
+        else:
+            yield f"In case the player had been cut off, the clock stopped {describe_stop(entry)}."
     if story.timeline.was_paused:
         yield "The table was paused during the turn, which stopped its clock."
     for resume in story.late_resumes:
@@ -64,11 +66,8 @@ def _describe_holds(story: Story) -> Iterator[str]:
         return
     for hold in story.timeline.select(Hold):
         yield f"The turn was held: {describe_hold(hold)}."
-    held = format_duration(facts.held_ms * MILLISECOND)
-    text = f"That stopped the turn's clock for {held}, including any time to reconnect"
-    if cut_off := (facts.stopped_ms - facts.held_ms) * MILLISECOND:
-        text += f", and the cut-off stop for another {format_duration(cut_off)}"
-    yield f"{text}."
+    stopped = format_duration(facts.stopped_ms * MILLISECOND)
+    yield f"The turn's clock was stopped for {stopped} in all, including any time to reconnect."
 
 
 def describe_grace_period(story: Story) -> Iterator[str]:
@@ -136,16 +135,15 @@ def describe_outages(story: Story) -> Iterator[str]:
             yield f"The deadline moved to {until}, because {describe_outage(entry)}."
 
 
-def describe_impairment(story: Story) -> Iterator[str]:
-    """State that a failure on the operator's side impaired the turn, and so made it free."""
-    facts = story.timeline.facts
-    if facts.impairment and not story.ending.is_engine_timed:
-        cause = FAULTS.get(facts.impairment, facts.impairment)
-        if story.is_precaution:
-            yield f"The player had already disconnected when {cause}."
-            yield "It is not known whether that kept them from returning."
-        else:
+def describe_fault(story: Story) -> Iterator[str]:
+    """State whether a failure on the operator's side affected the turn, and made it free."""
+    if fault := story.fault:
+        cause = phrases.describe_fault(fault)
+        if fault.is_certain:
             yield f"The operator was at fault: {cause}."
+        else:
+            yield f"It is not known whether this failure affected the player: {cause}."
+    if story.timeline.facts.impairment and not story.ending.is_engine_timed:
         yield "The turn was impaired, so it got the most time that the policy allows, uncharged."
 
 

@@ -128,6 +128,7 @@ class StubServer:
             "warnings": [],
             "coverage": samples.COVERAGE,
             "next_cursor": None,
+            "still_open": None,
             "is_complete": True,
         }
         if text == "many":
@@ -137,6 +138,7 @@ class StubServer:
             page["next_cursor"] = f"{end}.0" if end < MANY_TURNS else None
         elif text is None or text in row.values():
             page["turns"] = [{**row, "open": self.data.is_open}]
+        page["total"] = MANY_TURNS if text == "many" else len(page["turns"])
         return JSONResponse(page)
 
     async def _turn(self, request: Request) -> Response:

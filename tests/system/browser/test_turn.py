@@ -11,7 +11,7 @@ from tests.support.console.records import CUSTOM_POLICY, record_turn
 from tests.support.stories import describe_record
 from tests.system.browser import samples
 from tests.system.browser.samples import COVERAGE
-from tests.system.browser.server import StubServer
+from tests.system.browser.server import MANY_TURNS, StubServer
 from tests.system.browser.tab import PHONE, TURN, Tab
 
 
@@ -81,7 +81,7 @@ async def test_pagination(tab: Tab) -> None:
     page = await tab.open("/turn?q=many")
     turns = page.locator("#results tbody a")
     await expect(turns).to_have_count(50)
-    await expect(page.locator("#results h2")).to_have_text("More than 50 turns found")
+    await expect(page.locator("#results h2")).to_have_text(f"{MANY_TURNS} turns found")
     await tab.check_layout("search-many")
     for link, first, count in (
         ("Older", "m50", 50),
@@ -131,9 +131,9 @@ async def test_timeline_entries(tab: Tab) -> None:
     entries = page.locator(".entries tbody tr")
     await expect(entries).to_have_count(10)
     await expect(entries.nth(2)).to_contain_text("6.790 s")
-    await expect(entries.nth(2).locator("dd")).to_contain_text(["20:15:07.040", "40 ms"])
-    await expect(entries.nth(5)).to_contain_text("fold grace-expired")
-    await expect(entries.nth(5).locator("dd")).to_contain_text(["20:15:48.253", "3 ms"])
+    await expect(entries.nth(2).locator("dd")).to_contain_text(["20:15:07.000", "20:15:07.040"])
+    await expect(entries.nth(5)).to_contain_text("Decision")
+    await expect(entries.nth(5).locator("dd")).to_contain_text(["grace-expired", "20:15:48.253"])
 
 
 async def test_late_disconnect_report(tab: Tab) -> None:
@@ -142,7 +142,7 @@ async def test_late_disconnect_report(tab: Tab) -> None:
     await tab.page.route("**/api/turn?*", lambda route: route.fulfill(json=turn))
     await tab.open(TURN)
     await tab.expect_text(".outcome", "too late for a grace period")
-    await tab.expect_text(".entries", "Disconnect reported late")
+    await tab.expect_text(".entries", "Late disconnect")
     await expect(tab.page.locator(".timeline .band", has_text="disconnected")).to_have_count(1)
 
 
@@ -226,7 +226,7 @@ async def test_path_is_marked_in_the_diagram(tab: Tab) -> None:
         "buffer-over:grace-begins",
         "grace-over",
     } <= set(taken)
-    rows = page.locator(".entries tbody tr", has_text="\N{RIGHTWARDS ARROW}")
+    rows = page.locator(".entries tbody tr", has=page.locator("dt", has_text="trigger"))
     numbers = await rows.locator("td:first-child").all_text_contents()
     assert set(await page.locator(".badge-step").all_text_contents()) == set(numbers)
     visited = await page.eval_on_selector_all(

@@ -12,6 +12,7 @@ from actors.broker.streams import subscribe
 from actors.broker.topology import DEAD_LETTERS
 from actors.broker.transport import Message
 from actors.console import dead_letters
+from actors.console.dead_letters import _describe_body
 from statecharts.messages.errors import RefusalCode
 from tests.support.console.client import TOKEN, Client, running_console
 from tests.support.dead_letters import make_dead_letter, make_event
@@ -122,3 +123,15 @@ async def test_broker_unavailable() -> None:
         await settle()
         assert (await console.get("/api/dead-letters")).status == 503
         harness.broker.start()
+
+
+@pytest.mark.parametrize(
+    ("body", "is_shown"),
+    [
+        ('{"player_id": "user:ricardo", "seat": 99}', True),
+        ('{"player_id": "user:ricardo", "cards": ["As"]}', False),
+        ('{"player_id": "p9, card: As", "seat": 99}', False),
+    ],
+)
+def test_id_with_a_colon_is_not_taken_for_a_card(body, is_shown):
+    assert (_describe_body(body) == body) == is_shown

@@ -52,7 +52,8 @@ async def test_finds_a_turn_by_any_id(harness: WorkerHarness, console: Client, i
     assert turn == {
         "table_id": "t1", "seat": 1, "hand_id": "h1", "turn_id": "u1", "player_id": "p1",
         "at": "2026-03-01T12:00:01.000000Z", "late_ms": turn["late_ms"], "open": False,
-        "time": "2026-03-01T12:00:05.000000Z", "fault": None, "is_provisional": False,
+        "time": "2026-03-01T12:00:05.000000Z", "fault": None, "certainty": None,
+        "is_provisional": False,
         "ending": {
             "how": "applied", "shadow": False, "action": "check", "rule": "check-available",
             "at": "2026-03-01T12:00:05.000000Z", "card": None, "uncovered": None,

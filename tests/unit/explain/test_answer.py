@@ -56,7 +56,7 @@ def answer(*events: TimedEvent) -> str:
 
 
 def test_fold_with_late_reconnect() -> None:
-    headline, disconnect, reconnect, gateway_time, _, _, confirmation = explain_sentences(
+    headline, disconnect, reconnect, gateway_time, *_, confirmation = explain_sentences(
         play(*FOLDED).records[-1]["data"]
     )
     assert headline.startswith("Folded at 20:15:48.250")

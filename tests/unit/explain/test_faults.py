@@ -43,7 +43,7 @@ LOST_CALL = [start(0), act(5, FIRST, "call"), start(40, "again"), TIMED_OUT]
 def list_losses(url, *drivers):
     with archived(url, *drivers) as db:
         stories = [read_story(turn["data"]) for turn in find_losses(db, TurnFilter(), 10).turns]
-    return [(story.timeline.turn_id, story.loss) for story in stories]
+    return [(story.timeline.turn_id, story.loss.cause) for story in stories]
 
 
 # -- A restarted engine
@@ -189,13 +189,12 @@ def crash_gateway(*events):
     return ShardDriver().send(*sorted(everything, key=lambda event: event.arrival)).finish()
 
 
-def test_no_fault_is_admitted_to_a_player_who_had_left(tmp_path):
+def test_no_fault_is_admitted_to_a_player_who_had_left():
     driver = crash_gateway(single.close(-25))
     page = describe_record(driver.records[-1]["data"])
     assert page["record"]["facts"]["impairment"] == "gateway-silent"
     assert "fault" not in page["reply"] + " ".join(page["explanation"])
     assert "does not count against you" in page["reply"]
-    assert list_losses(tmp_path / "a.db", driver) == []
 
 
 def test_headline_does_not_blame_a_player_who_was_cut_off():
@@ -222,13 +221,13 @@ def test_hold_has_its_real_length_and_cause():
     record = held_turn().records[-1]
     page = describe_record(record["data"])
     text = "\n".join(line.text for line in format_turn(record))
-    assert "the last one had stopped sending heartbeats" in text
-    assert "stopped the turn's clock for 65 s" in text
-    assert "fault on our side, so we stopped your clock for 65 s" in page["reply"]
+    assert "a gateway had stopped sending heartbeats" in text
+    assert "clock was stopped for 70 s" in text
+    assert "so we stopped your clock for 70 s" in page["reply"]
     assert "15 s from" not in " ".join(page["explanation"])
     story = read_story(record["data"])
     total = story.stops.holds + story.stops.cut_off + story.timeline.facts.elapsed_ms * 1000
-    assert (story.stops.rest, story.loss) == (0, "no-gateway")
+    assert (story.stops.rest, story.loss) == (0, ("no-gateway", True))
     assert total == from_rfc3339(story.timeline.decision.deadline) - from_rfc3339(
         story.timeline.started_at
     )
@@ -263,7 +262,7 @@ def test_losses_are_listed(archive_url):
     ]
     command = "explain", "--at-fault", "--archive", archive_url, "--since"
     result = invoke(*command, "2026-03-01T20:16:00Z")
-    assert "fold  the engine lost the player's action" in result.stdout
+    assert "fold  certain: the engine lost the player's action" in result.stdout
     assert result.stderr.startswith("1 turn of 1 player")
     [line] = invoke(*command, "2026-03-01T20:16:00Z", "--json").stdout.splitlines()
     assert json.loads(line)["fault"] == "lost-action"

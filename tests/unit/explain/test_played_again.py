@@ -115,7 +115,10 @@ def test_second_restart(tmp_path: Path, second: list[TimedEvent]) -> None:
 @pytest.mark.parametrize(
     ("closing", "expected"),
     [
-        ([act(63.1, "again", "fold", "decision")], "the game acted for you (fold) at 20:16:03."),
+        (
+            [act(63.1, "again", "fold", "decision")],
+            "the automatic action (fold) was taken at 20:16:03",
+        ),
         ([cancel(42, "again")], "we have no record of an action"),
         ([], "we have no record of an action"),
     ],

@@ -172,10 +172,10 @@ def test_absence_that_is_known_to_precede_the_fold(turn: str, report: TimedEvent
 
 
 @pytest.mark.parametrize("turn", FOLDS)
-def test_restart_at_about_the_time_of_the_fold_is_admitted(turn: str) -> None:
+def test_restart_at_about_the_time_of_the_fold_is_stated_but_not_admitted(turn: str) -> None:
     reply = explain(*FOLDS[turn], close(47.4, 48.2, reason="server-restart"))["reply"]
     assert DOUBT in reply
-    assert "our fault" in reply
+    assert ("ended on our side" in reply, "fault" in reply) == (True, False)
 
 
 # -- Contact after the last pong

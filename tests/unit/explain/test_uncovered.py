@@ -97,7 +97,7 @@ def test_pauses_and_extensions_are_shown_once(start: TimedEvent, shadow: bool) -
     page = explain(start, *events, *duplicates, TIMED_OUT)
     for row in ("Table paused", "Table resumed", "Turn extended by 4 s"):
         assert page.timeline.count(row) == 1
-    assert page.answer.endswith(
+    assert page.answer.partition(" The operator was at fault")[0].endswith(
         "The engine paused the table at 20:15:02.000. The engine resumed the table at 20:15:08.000."
         " The engine extended the turn by 4 s at 20:15:09.000."
     )

@@ -110,7 +110,9 @@ def test_what_the_player_missed(
     assert missed(play_with_policy(keys, CONNECTED, STARTED, late)) == [expected]
 
 
-@pytest.mark.parametrize(("report", "is_admitted"), [(RESET, True), (LATE, False)])
+@pytest.mark.parametrize(
+    ("report", "is_admitted"), [(replace(RESET, seconds=15), True), (LATE, False)]
+)
 def test_reply_admits_a_late_report_that_cost_nothing_only_if_the_gateway_failed(
     tmp_path: Path, *, report: TimedEvent, is_admitted: bool
 ) -> None:

@@ -1,0 +1,209 @@
+"""A fault is certain or possible, and the headline, the reply and the list agree about which."""
+
+import json
+import re
+from dataclasses import replace
+
+import pytest
+import sqlalchemy as sa
+
+from actors.archive import queries
+from actors.archive.queries import TurnFilter
+from actors.archive.verification import verify
+from statecharts.base.time import SECOND, to_rfc3339
+from tests.support.audit import archived
+from tests.support.cli import invoke
+from tests.support.holds import SPARE, held_turn
+from tests.support.recorded import RecordedShard
+from tests.support.stories import describe_record, format_turn, summarize_record
+from tests.support.timelines import NEW_SESSION, POLICIES, START, ShardDriver, TimedEvent
+from tests.unit.explain.test_faults import LOST_CALL, TIMED_OUT, at_table, crash_gateway
+from tests.unit.explain.test_played_again import CONFIRMED, FIRST, act, cancel, play, start
+from tests.unit.explain.test_statements import close, explain, join, outage
+
+
+def read(tmp_path, driver):
+    """Return each turn's page, with its line in the list of losses as `loss`."""
+    path = tmp_path / "a.db"
+    with archived(path, driver) as db:
+        verify(db)
+        records = [turn.as_json() for turn in queries.find_turns(db, TurnFilter(), 10).turns]
+    result = invoke(
+        "explain", "--at-fault", "--since", "2026-01-01", "--json", "--archive", str(path)
+    )
+    lines = {
+        line["timeline"]["data"]["turn_id"]: (line["fault"], line.get("certain"))
+        for line in map(json.loads, result.stdout.splitlines())
+    }
+    pages = {}
+    for record in records:
+        turn_id = record["data"]["turn_id"]
+        text = "\n".join(line.text for line in format_turn(record))
+        page = describe_record(record["data"]) | {"loss": lines.get(turn_id), "text": text}
+        if page["loss"]:
+            _, is_certain = page["loss"]
+            assert ("fault" in page["reply"]) == is_certain
+            assert ("The operator was at fault" in text) == is_certain
+            assert summarize_record(record)["certainty"] == (
+                "certain" if is_certain else "possible"
+            )
+        pages[turn_id] = page
+    return pages
+
+
+def reset(at):
+    return TimedEvent("gateway.reset", at, {"gateway": "/gw"}, source="/gw", subject="")
+
+
+def beat(at, ttl):
+    return TimedEvent("gateway.heartbeat", at, {"ttl_seconds": ttl}, source="/gw", subject="")
+
+
+def run(*events):
+    return ShardDriver().send(*sorted(events, key=lambda event: event.arrival)).finish()
+
+
+# -- Victims
+
+
+@pytest.mark.parametrize("cancelled_at", [9, 30], ids=["before the decision", "after it"])
+def test_repeat_that_times_out_is_listed(tmp_path, cancelled_at):
+    pages = read(tmp_path, play(start(0), cancel(cancelled_at), start(40, "again"), TIMED_OUT))
+    assert (pages[FIRST]["loss"], pages["again"]["loss"]) == (None, ("engine-restart", True))
+    assert "did not act in time" not in pages["again"]["text"]
+
+
+def test_restart_is_only_possible_for_a_player_who_had_gone(tmp_path):
+    events = [join(-30), close(-20), start(0), cancel(9), start(40, "again")]
+    pages = read(tmp_path, run(*events, act(99, "again", "fold", "decision")))
+    assert pages["again"]["loss"] == ("engine-restart", False)
+
+
+@pytest.mark.parametrize(("opened_again", "loss"), [(2, ("lost-action", True)), (1, None)])
+def test_same_engine_repeats_a_turn_only_after_opening_the_table(tmp_path, opened_again, loss):
+    again = start(40, "again", opened_us=opened_again)
+    events = [start(0, opened_us=1), act(5, FIRST, "call"), again, TIMED_OUT]
+    pages = read(tmp_path, play(*(replace(event, source="/engine") for event in events)))
+    assert (pages["again"]["loss"], FIRST in pages) == (loss, loss is not None)
+
+
+@pytest.mark.parametrize("at", [100, 400], ids=["gateway silent", "gateway forgotten"])
+def test_locked_out_player_stays_on_the_list(tmp_path, at):
+    events = [SPARE, join(-30), beat(-20, 22), start(at), act(at + 99, FIRST, None, "decision")]
+    _, is_certain = read(tmp_path, run(*events))[FIRST]["loss"]
+    assert is_certain
+
+
+def test_absent_player_who_times_out_before_the_hold_is_listed(tmp_path):
+    events = [join(-30), beat(-20, 37), close(-10), start(0, to_call=0)]
+    page = read(tmp_path, run(*events, act(99, FIRST, None, "decision")))[FIRST]
+    assert page["loss"][1] is False
+
+
+# -- Only possible
+
+
+@pytest.mark.parametrize("dropped_at", [5, -3])
+def test_drop_before_a_normal_stop_is_free_but_not_blamed_on_the_gateway(tmp_path, dropped_at):
+    events = [SPARE, join(-30), close(dropped_at), start(0), reset(dropped_at + 8)]
+    page = read(tmp_path, run(*events, act(99, FIRST, None, "decision")))[FIRST]
+    assert page["loss"] == ("gateway-reset", False)
+    assert "The player disconnected after the last contact" in page["text"]
+    assert "does not count against you" in page["reply"]
+
+
+def test_hold_is_only_possible_for_a_player_who_had_closed_their_app(tmp_path):
+    events = [join(-90), close(-60), beat(-20, 22), start(0), replace(SPARE, seconds=60)]
+    page = read(tmp_path, run(*events))[FIRST]
+    assert page["loss"] == ("no-gateway", False)
+    assert "no player could reach our servers" in page["reply"]
+
+
+@pytest.mark.parametrize(("closed_at", "is_certain"), [(-20, False), (4, False), (12, True)])
+def test_outage_is_certain_only_if_the_player_was_connected_then(closed_at, is_certain):
+    page = explain(start(0), close(closed_at), outage(5, 9))
+    assert ("fault" in page["reply"]) == ("was at fault" in page["text"]) == is_certain
+
+
+def test_player_who_had_left_before_a_crash_is_a_possible_loss(tmp_path):
+    assert read(tmp_path, crash_gateway(close(-25)))[FIRST]["loss"] == ("gateway-silent", False)
+
+
+# -- A repeat that is still being played
+
+
+@pytest.mark.parametrize("closing", [CONFIRMED, cancel(9)], ids=["folded", "cancelled"])
+def test_repeat_counts_from_its_start(tmp_path, closing):
+    driver = ShardDriver(RecordedShard(POLICIES, all_turns=False))
+    driver.send(join(-5), start(0), closing, start(40, "again"))
+    [page] = read(tmp_path, driver).values()
+    assert (page["ending"]["how"], page["loss"]) == ("played_again", None)
+    assert "your hand was folded" not in page["reply"]
+
+
+# -- The cause, and the details
+
+
+def test_blocked_broker_is_not_blamed_on_a_gateway(tmp_path):
+    driver = ShardDriver().send(SPARE, join(-5), start(0)).outage(3, 12, detected=12)
+    page = read(tmp_path, driver.send(reset(12), join(12.001, NEW_SESSION)).finish())[FIRST]
+    assert page["loss"] == ("outage", True)
+    assert not re.search("was cut off|reconnected|come back", page["text"])
+
+
+def test_own_decision_is_not_called_the_engines(tmp_path):
+    text = read(tmp_path, play(*LOST_CALL))[FIRST]["text"]
+    assert "the engine applied the decision (fold)" in text
+    assert "too long" not in text
+
+
+def test_loss_before_the_turn_is_not_counted_in_it():
+    again = replace(close(9), data=NEW_SESSION)
+    assert "2 times" not in explain(close(-5), start(0), join(4, NEW_SESSION), again)["text"]
+
+
+def test_hold_is_shown_with_its_start_and_the_whole_stop():
+    page = describe_record(held_turn().records[-1]["data"])
+    [hold] = [entry for entry in page["record"]["entries"] if entry["kind"] == "hold"]
+    assert [row["time"] for row in page["rows"] if row["label"] == "Turn held"] == [hold["start"]]
+    assert f"clock for {page['record']['facts']['stopped_ms'] / 1000:g} s" in page["reply"]
+
+
+# -- A period
+
+
+@pytest.mark.parametrize("at_fault", [True, False])
+def test_turns_that_end_after_the_period_are_counted(archive_url, at_fault):
+    def fall_back(since, until):
+        return at_table(f"t{since}", [start(since), act(until, FIRST, "fold", "fallback")])
+
+    drivers = fall_back(0, 5), fall_back(1, 15), fall_back(2, 18), fall_back(11, 19)
+    period = TurnFilter(since=START, until=START + 10 * SECOND)
+    with archived(archive_url, *drivers) as db:
+        assert queries.tally_turns(db, period, at_fault=at_fault) == (1, 2, START + 18 * SECOND)
+    until = to_rfc3339(START + 3 * SECOND)
+    result = invoke("explain", "--at-fault", "--until", until, "--archive", archive_url)
+    assert (result.exit_code, "3 turns" in result.stderr) == (1, True)
+
+
+def test_list_reads_only_its_index(tmp_path):
+    calls = []
+    with archived(tmp_path / "a.db", play(*LOST_CALL)) as db:
+        sa.event.listen(db, "before_cursor_execute", lambda *call: calls.append(call[2:4]))
+        assert queries.find_losses(db, TurnFilter(since=START, until=START * 2), 10).turns
+        plans = [
+            str(db.exec_driver_sql(f"EXPLAIN QUERY PLAN {statement}", values).all())
+            for statement, values in calls.copy()
+        ]
+    assert any("stories_by_loss_time" in plan for plan in plans)
+    assert not [plan for plan in plans if "records_by_kind" in plan or "SCAN" in plan]
+
+
+@pytest.mark.parametrize("format_", ["jsonl", "csv"])
+def test_export_for_a_player_masks_the_others(tmp_path, format_):
+    other = join(5, {"player_id": "ricardo", "session_id": "s-other"})
+    with archived(tmp_path / "a.db", run(join(-5), start(0), other)):
+        command = "archive", "export", "--format", format_, "--archive", str(tmp_path / "a.db")
+    assert "ricardo" in invoke(*command).stdout
+    own = invoke(*command, "--player", "p9").stdout
+    assert ("ricardo" in own, "s-other" in own, "[another player]" in own) == (False, False, True)
