@@ -125,7 +125,10 @@ class Table(Stored, frozen=True):
         paused_at = self.paused_at
         if paused_at:
             paused_at += offset
-        return replace(self, pauses=pauses, paused_at=paused_at)
+        opening = self.opening
+        if opening:  # If its date stayed in the future, no new engine could take the table.
+            opening = replace(opening, date=opening.date + offset)
+        return replace(self, pauses=pauses, paused_at=paused_at, opening=opening)
 
     def has_seen(self, event: Event) -> bool:
         """Return whether an event repeats one that `remember` has stored."""

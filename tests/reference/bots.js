@@ -57,8 +57,8 @@ export class Bot extends EventEmitter {
   }
 
   async play(turn, socket) {
-    const returning = turn.turn_id === this.turnId;
-    this.turnId = turn.turn_id;
+    const returning = turn.step === this.step;
+    this.step = turn.step;
     this.emit('turn', turn);
     await sleep(THINK_MS);
     if (socket !== this.socket) return;
@@ -68,8 +68,8 @@ export class Bot extends EventEmitter {
       return;
     }
     const action = choose(turn.legal.flatMap((name) => Array(WEIGHTS[name]).fill(name)));
-    this.record({ type: 'sent', turn_id: turn.turn_id, action });
-    socket.send(`${turn.turn_id} ${action}`);
+    this.record({ type: 'sent', step: turn.step, action });
+    socket.send(`${this.tableId} ${turn.step} ${action}`);
   }
 
   async drop(cause, absenceMs = SHORT_ABSENCE_MS) {

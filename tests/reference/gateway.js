@@ -6,7 +6,9 @@ import { WebSocket, WebSocketServer } from 'ws';
 const MAX_UNSENT_BYTES = 2 ** 20;
 const { url, name, engineAddresses } = JSON.parse(process.env.CONFIG);
 const viewers = new Map(); // socket -> table id
-const tables = new Map(); // table id -> its latest turn and the socket of its engine
+const tables = new Map(); // table id -> its latest turn and the address of its engine
+const engines = new Map(); // address -> socket
+const clicks = new Map(); // player id -> their last click
 const logError = (error) => console.error(`${name}: ${error.message}`);
 
 function send(socket, message) {
@@ -22,9 +24,12 @@ function broadcast(message) {
 
 function connectEngine(address) {
   const engine = new WebSocket(`ws+unix://${address}`);
+  engines.set(address, engine);
+  // The previous engine may have lost a click. An engine ignores other engines' tables, and steps that have passed.
+  engine.on('open', () => clicks.forEach((click) => send(engine, click)));
   engine.on('message', (text) => {
     const message = JSON.parse(text);
-    if (message.type === 'turn') tables.set(message.table_id, { turn: message, engine });
+    if (message.type === 'turn') tables.set(message.table_id, { turn: message, address });
     broadcast(message);
   });
   engine.on('close', () => setTimeout(connectEngine, 200, address));
@@ -44,10 +49,14 @@ async function accept(socket, request) {
 
   // A real gateway authenticates the player here. watch() pings the socket and reports its end.
   const seat = Number(seatName);
-  seatwarden.watch(`${table_id}-player-${seat}`, socket).join(table_id, seat);
+  const playerId = `${table_id}-player-${seat}`;
+  seatwarden.watch(playerId, socket).join(table_id, seat);
   socket.on('message', (text) => {
-    const [turn_id, action] = String(text).split(' ');
-    send(tables.get(table_id)?.engine, { table_id, seat, turn_id, action });
+    const [tableId, step, action] = String(text).split(' ');
+    if (tableId !== table_id || !tables.has(table_id)) return;
+    const click = { table_id, seat, step, action };
+    clicks.set(playerId, click);
+    send(engines.get(tables.get(table_id).address), click);
   });
 
   // A reconnecting player has missed the countdowns that were broadcast.
@@ -66,7 +75,8 @@ const seatwarden = new Gateway(url, {
 process.on('disconnect', () => process.exit());
 await seatwarden.start();
 engineAddresses.forEach(connectEngine);
-const server = new WebSocketServer({ host: '127.0.0.1', port: 0, maxPayload: 4096 });
+// The flood limit counts bytes on the wire, so compression would let a flood through.
+const server = new WebSocketServer({ host: '127.0.0.1', port: 0, maxPayload: 4096, perMessageDeflate: false });
 server.on('connection', (socket, request) => accept(socket, request).catch(logError));
 // A browser cannot see WebSocket pings. Without a message, it could not tell a quiet table from a dead connection.
 setInterval(() => {

@@ -31,6 +31,7 @@ export class Hand {
     const seat = this.#table.playerToAct();
     return {
       seat,
+      street: this.#table.roundOfBetting(),
       legal: this.#table.legalActions().actions,
       to_call: Math.max(...this.#contributed) - this.#contributed[seat],
       contributed: this.#contributed[seat],

@@ -40,7 +40,7 @@ export function judge(record, tableIds, now) {
     for (const [index, turn] of turns.entries()) {
       const next = turns[index + 1];
       if ((next?.at ?? now) - turn.at > HUNG_MS) report('hung_table', turn);
-      if (turn.step > 0 && next?.hand_id === turn.hand_id && next.step === turn.step) {
+      if (!turn.step.endsWith('.0') && next?.step === turn.step) {
         counts.hands_continued_after_restart++;
       }
       for (const code of checkTurn(turn, entries, counts)) report(code, turn);
@@ -74,7 +74,8 @@ function* checkTurn(turn, entries, counts) {
   const { action, by, at, shown } = closing;
   // An engine sends the decision that it applies before the action, on the same socket. So if the decision
   // is not in the record by now, it is missing rather than late.
-  const requested = all(by === 'player' ? 'sent' : 'decision').some((it) => it.action === action);
+  const clicks = entries.filter(({ type, step }) => type === 'sent' && step === turn.step);
+  const requested = (by === 'player' ? clicks : all('decision')).some((it) => it.action === action);
   if (by === 'fallback') yield 'hung_table';
   else if (repeated || !requested || !turn.legal.includes(action)) yield 'illegal_action';
   if (by !== 'player' && at < shown) yield 'ended_before_countdown';

@@ -586,6 +586,24 @@
     - [30.5, receive, seat.changed, {to: idle, time_bank_used_ms: 9500}]
   ends: [29.5, player, call]
   charges: [30.5, 9500]
+- name: the figure of a decision that crossed the action is charged if it stands
+  turn: *bank
+  steps:
+    - *in_bank
+    - [32.5, act, call, {}]
+    - [33, receive, seat.changed, {to: auto_action, time_bank_used_ms: 10000}]
+    - [33.1, receive, seat.changed, {to: idle}]
+  ends: [32.5, player, call]
+  charges: [33.1, 10000]
+- name: an action between a decision's change and the decision is charged too
+  turn: *bank
+  steps:
+    - *in_bank
+    - [33, receive, seat.changed, {to: auto_action, time_bank_used_ms: 10000}]
+    - [33.1, act, call, {}]
+    - [33.2, receive, seat.changed, {to: idle}]
+  ends: [33.1, player, call]
+  charges: [33.2, 10000]
 - name: a decision is charged at once
   turn: *bank
   steps: [*in_bank, &used_up [33, receive, decision.made, {time_bank_used_ms: 10000}]]

@@ -1,9 +1,28 @@
-// Keeps a player's app connected through a plain WebSocket. Define `url` and `show(message)` before this code.
-// Call `act(turnId, action, tableId)` when the player chooses an action, and `disconnect()` when they log out.
+// Keeps a player's app connected through a plain WebSocket. Define two things before this code:
 //
-// After 5 seconds without a message, the socket counts as dead. Browsers delay new WebSockets after repeated failures,
-// so when a socket has closed, the code first tests the network with small HTTP requests, called probes.
-// The player's last action at each table, called a click, is sent again after each reconnect.
+// - `url` is the address of your WebSocket.
+// - `show(message)` receives all messages except pings. If the server kicks the player, it receives a text with the
+//   close code, such as `closed 4000`.
+//
+// Call `act(tableId, step, action)` when the player chooses an action, and `disconnect()` when they log out. The
+// player's last click at each table is sent again after each reconnect.
+//
+// After 5 seconds without a message, the socket counts as dead. Browsers delay new WebSockets after repeated failures:
+// Chromium by up to 5 seconds, and Firefox by up to 60. So when a socket has closed, the code first tests the network
+// with small HTTP requests, called probes. To keep the probes from being blocked:
+//
+// - Allow their address in your Content Security Policy.
+// - If you have a service worker, do not let it answer them with an offline page.
+// - If the page has a different origin from the socket, answer with the header
+//   `Cross-Origin-Resource-Policy: cross-origin`. Helmet, the middleware for Express, sends a stricter value by default.
+//
+// Reconnecting can take longer than usual in these cases:
+//
+// - If the network lost all packets for over 15 seconds, the probes wait for TCP's next retry, for up to 9 seconds.
+// - If the network fails again during an attempt, or something blocks the probes, it can take up to 20 seconds.
+// - With different origins, the code cannot read a probe's status. It then mistakes a proxy's error 502 for your
+//   server's answer, and its failed attempts add to the browser's delay.
+// - Probes that use HTTP/2 share one connection, and hang if it is dead. The app still reconnects, but may log an error.
 let socket;
 let timer; // The next call of connect. Each message postpones it.
 const lastClicks = new Map(); // By table.
@@ -87,9 +106,9 @@ function sleep(milliseconds) {
   return new Promise((resolve) => setTimeout(resolve, milliseconds));
 }
 
-function act(turnId, action, tableId) {
+function act(tableId, step, action) {
   if (!socket) return; // Logged out.
-  const click = `${turnId} ${action}`; // If tables can share a turn id, send and check tableId too.
+  const click = `${tableId} ${step} ${action}`;
   lastClicks.delete(tableId); // So that it becomes the newest.
   lastClicks.set(tableId, click);
   const [oldest] = lastClicks.keys();

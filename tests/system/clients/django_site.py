@@ -15,7 +15,7 @@ from django.test import AsyncClient
 from django.urls import path
 from psycopg.conninfo import conninfo_to_dict
 
-from seatwarden_client import BettingTurn, Outcome
+from seatwarden_client import Outcome, sync
 from tests.support.clients import import_example
 
 address = conninfo_to_dict(os.environ["DATABASE_URL"])
@@ -31,8 +31,9 @@ urlpatterns: list[object] = []
 
 
 class Action(models.Model):  # type: ignore[misc]
-    pk = models.CompositePrimaryKey("table_id", "turn_id")
+    pk = models.CompositePrimaryKey("table_id", "step")
     table_id = models.TextField()
+    step = models.TextField()
     turn_id = models.TextField()
     action = models.TextField()
 
@@ -50,19 +51,23 @@ class Player(models.Model):  # type: ignore[misc]
         db_table = "players"
 
 
-def save(event: BettingTurn, outcome: Outcome, used_ms: int) -> None:
+def save(turn: sync.Turn, outcome: Outcome, used_ms: int) -> bool:
+    event = turn.event
     with transaction.atomic():
-        _, is_new = Action.objects.get_or_create(
-            table_id=event.table_id, turn_id=event.turn_id, defaults={"action": outcome.action}
+        row, is_new = Action.objects.get_or_create(
+            table_id=event.table_id,
+            step=turn.step,
+            defaults={"turn_id": event.turn_id, "action": outcome.action},
         )
         if is_new:
             player = Player.objects.filter(id=event.player_id)
             player.update(bank_ms=Greatest(0, models.F("bank_ms") - used_ms))
+    return row.turn_id == event.turn_id
 
 
-def save_and_close(event: BettingTurn, outcome: Outcome, used_ms: int) -> None:
+def save_and_close(turn: sync.Turn, outcome: Outcome, used_ms: int) -> bool:
     try:
-        save(event, outcome, used_ms)
+        return save(turn, outcome, used_ms)
     finally:
         connections.close_all()
 

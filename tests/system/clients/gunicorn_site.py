@@ -9,7 +9,6 @@ import os
 import socket
 from collections.abc import Callable
 from contextlib import suppress
-from datetime import datetime
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -18,7 +17,7 @@ from uuid import uuid4
 import psycopg
 from psycopg_pool import ConnectionPool
 
-from seatwarden_client import BettingTurn, ClientClosedError, sync
+from seatwarden_client import ClientClosedError, sync
 from tests.support.clients import betting_turn, import_example
 
 Connection = import_example("callbacks.connection").Connection
@@ -38,20 +37,25 @@ class LossyConnection(psycopg.Connection[Any]):
 
 
 class Game:
-    def start_turn(self) -> None:
+    def start_turn(self, _table_id: str = "t1") -> None:
+        with pool.connection() as database:
+            (count,) = database.execute("SELECT count(*) FROM actions").fetchone()
+        step = f"h1.{count}"
         event = betting_turn(turn_id=uuid4().hex, turn_seconds=1, time_bank_seconds=600)
-        show = partial(self.show_turn, event)
-        engine.start_turn(event, on_deadline=show, on_outcome=outcomes.apply)
-
-    def show_turn(self, event: BettingTurn, at: datetime | None) -> None:
-        broadcast(f"deadline {event.turn_id} {at}")
+        engine.start_turn(
+            event,
+            step=step,
+            is_legal=self.is_legal,
+            on_deadline=lambda _: broadcast(f"deadline {step}"),
+            on_outcome=outcomes.apply,
+        )
 
     def is_legal(self, *_: object) -> bool:
         return True
 
-    def play(self, event: BettingTurn, _: object, used_ms: int) -> None:
+    def play(self, _event: object, _: object, used_ms: int) -> None:
+        broadcast(f"played {used_ms}")
         self.start_turn()
-        broadcast(f"played {event.turn_id} {used_ms}")
 
 
 engine = sync.Engine(os.environ["AMQP_URL"], find_paused=lambda _: [])
@@ -65,7 +69,7 @@ pool = ConnectionPool(
     **saving.POOL_OPTIONS,
 )
 atexit.register(pool.close)
-outcomes = saving.Outcomes(pool, game.play)
+outcomes = saving.Outcomes(pool, game.play, game.start_turn)
 
 
 def broadcast(message: str) -> None:
@@ -94,7 +98,7 @@ def application(environ: dict[str, Any], start_response: Callable[..., object]) 
 
     tcp: socket.socket = environ["gunicorn.socket"]
     outbox = Outbox(write, partial(tcp.shutdown, socket.SHUT_RDWR))
-    connection = Connection(engine, gateway, "t1", "p1", outbox.send, game.is_legal)
+    connection = Connection(engine, gateway, "t1", "p1", outbox.send)
     outboxes.append(outbox)
     with suppress(OSError, ClientClosedError), tcp.makefile() as lines:
         connection.on_open(1)

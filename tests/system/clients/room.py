@@ -50,11 +50,11 @@ class Player:
     async def next_turn(self, previous: Message) -> Message:
         while True:
             turn = await self.read("turn")
-            if turn["turn_id"] != previous["turn_id"]:
+            if turn["step"] != previous["step"]:
                 return turn
 
     async def act(self, turn: Message, action: str) -> None:
-        await self.socket.send(f"{turn['turn_id']} {action}")
+        await self.socket.send(f"{turn['table_id']} {turn['step']} {action}")
 
 
 class Room:
@@ -135,8 +135,8 @@ class Room:
         return self.database.execute(query).fetchall()
 
     def count_hands(self) -> int:
-        (count,) = self.database.execute("SELECT COUNT(DISTINCT hand_id) FROM actions").fetchone()
-        return int(count)
+        rows = self.database.execute("SELECT step FROM actions")
+        return len({step.partition(".")[0] for (step,) in rows})
 
 
 async def kill(process: Process) -> None:

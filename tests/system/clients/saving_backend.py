@@ -1,4 +1,4 @@
-"""Many tables that save their actions with the example's `apply`, as python-servers.md advises.
+"""Many tables that save their actions with the example's `apply`, as its docstring advises.
 
 The arguments are the storage (`pool` or `django`) and the concurrency (`threads`, `gevent` or
 `asyncio`). Each line of input is a click at every table. The program prints `played` once all those
@@ -38,11 +38,11 @@ ASYNC_EDITS = {
     "with self.pool": "async with self.pool",
     "database.execute": "await database.execute",
 }
-"""What the page's section "Callbacks with asyncio" says to change."""
+"""What the example's docstring says to change for asyncio."""
 
 
 def convert_to_asyncio() -> Any:
-    """Return the example's class `Outcomes`, with the page's changes."""
+    """Return the example's class `Outcomes`, with those changes."""
     code = (PYTHON_EXAMPLES / "callbacks" / "saving.py").read_text()
     for old, new in ASYNC_EDITS.items():
         assert old in code, old
@@ -54,7 +54,7 @@ def convert_to_asyncio() -> Any:
 
 def start_turn(engine: Engine | sync.Engine, table_id: str, apply: Any) -> None:
     event = betting_turn(table_id=table_id, turn_id=uuid4().hex, turn_seconds=600)
-    engine.start_turn(event, on_outcome=apply)
+    engine.start_turn(event, step=event.turn_id, is_legal=lambda *_: True, on_outcome=apply)
 
 
 def click(engine: Engine | sync.Engine) -> None:
@@ -67,9 +67,9 @@ def report_played() -> None:
     sys.stdout.flush()
 
 
-def save_with_timeout(save: Callable[..., None], *args: object) -> None:
+def save_with_timeout(save: Callable[..., bool], *args: object) -> bool:
     with gevent.Timeout(ATTEMPT_SECONDS, TimeoutError):
-        save(*args)
+        return save(*args)
 
 
 def run_blocking(storage: str, concurrency: str) -> None:
@@ -79,7 +79,7 @@ def run_blocking(storage: str, concurrency: str) -> None:
             played.put(None)
 
     played = Queue[None]()
-    outcomes = saving.Outcomes(None, Game().play)
+    outcomes = saving.Outcomes(None, Game().play, None)
     if storage == "pool":
         outcomes.pool = ConnectionPool(URL, open=True, **saving.POOL_OPTIONS)
     else:
@@ -112,7 +112,7 @@ async def run_asyncio(storage: str) -> None:
             start_turn(engine, table_id, outcomes.apply)
 
     played = asyncio.Queue[None]()
-    outcomes = convert_to_asyncio()(None, Game().play)
+    outcomes = convert_to_asyncio()(None, Game().play, None)
     async with Engine(UNREACHABLE, drain_seconds=0) as engine:
         if storage == "pool":
             outcomes.pool = AsyncConnectionPool(URL, open=False, **saving.POOL_OPTIONS)

@@ -1,6 +1,6 @@
 """Runs a Python example. The arguments are its name, the broker's URL and a port.
 
-Each line of input makes the engine's client pass large updates to the example's `on_deadline`.
+Each line of input makes the example's `on_deadline` send large updates in place of a countdown.
 The examples with callbacks get what they leave to the reader: a socket server, a game and a turn.
 """
 
@@ -29,12 +29,15 @@ EVENT = betting_turn(seat=0, player_id="t1-0", turn_seconds=600, connected=None)
 def send_updates_on_request() -> None:
     """Read lines of update numbers, once a turn has started."""
     start_turn = Engine.start_turn
+    seconds_left = Turn.seconds_left
 
     def start_first_turn(engine: Engine, event: BettingTurn, **options: Any) -> Turn:
         async def show(numbers: list[str]) -> None:
             for number in numbers:
                 update = f"update-{number}-{PADDING}"
+                Turn.seconds_left = update
                 await engine._backend.call(options["on_deadline"], update)  # noqa: SLF001
+                Turn.seconds_left = seconds_left
 
         def read() -> None:
             numbers = os.read(0, 4096).decode().split()
@@ -64,9 +67,7 @@ class Game:
 
 def open_connection(engine: object, gateway: object, game: Game, seat: int, outbox: Any) -> Any:
     """Follow the guide's steps for a new socket, and return its `Connection`."""
-    connection = connections.Connection(
-        engine, gateway, "t1", f"t1-{seat}", outbox.send, game.is_legal
-    )
+    connection = connections.Connection(engine, gateway, "t1", f"t1-{seat}", outbox.send)
     game.outboxes.append(outbox)
     connection.on_open(seat)
     return connection
@@ -91,7 +92,7 @@ def serve_threaded_callbacks(url: str, port: int) -> None:
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with sync.Gateway(url) as gateway, sync.Engine(url) as engine:
         engine.open_table("t1")
-        engine.start_turn(EVENT, on_deadline=game.show_turn)
+        engine.start_turn(EVENT, step="h1.0", is_legal=game.is_legal, on_deadline=game.show_turn)
         with socket.create_server(("127.0.0.1", port)) as listener:
             while True:
                 Thread(target=handle, args=[listener.accept()[0]], daemon=True).start()
@@ -119,7 +120,7 @@ async def serve_asyncio_callbacks(url: str, port: int) -> None:
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stopping.set)
     async with Gateway(url) as gateway, Engine(url) as engine:
         await engine.open_table("t1")
-        engine.start_turn(EVENT, on_deadline=game.show_turn)
+        engine.start_turn(EVENT, step="h1.0", is_legal=game.is_legal, on_deadline=game.show_turn)
         with closing(await asyncio.start_server(handle, "127.0.0.1", port)):
             await stopping.wait()
 

@@ -9,7 +9,6 @@ import sys
 from asyncio.subprocess import PIPE
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager, closing, suppress
-from datetime import datetime
 from urllib.parse import urlsplit
 
 import pytest
@@ -70,10 +69,11 @@ class Bot:
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self.reader, self.writer = reader, writer
-        self.turn_id = ""
+        self.table_id = ""
+        self.step = ""
 
     def act(self, action: str) -> None:
-        self.writer.write(f"{self.turn_id} {action}\n".encode())
+        self.writer.write(f"{self.table_id} {self.step} {action}\n".encode())
 
     async def next(self, pattern: str, *, pong: bool = True) -> str:
         """Return the next line that matches, answering pings meanwhile."""
@@ -88,7 +88,8 @@ async def seated(port: int, table_id: str) -> AsyncIterator[Bot]:
     bot = Bot(*await asyncio.open_connection("127.0.0.1", port))
     with closing(bot.writer):
         bot.writer.write(f"{table_id} 0\n".encode())
-        _, bot.turn_id, _ = (await bot.next("turn .* 0")).split()
+        bot.table_id = table_id
+        _, bot.step, _ = (await bot.next("turn .* 0")).split()
         yield bot
 
 
@@ -98,7 +99,7 @@ async def test_tables_keep_playing(server: str, seatwarden: Seatwarden) -> None:
         async with seated(port, table_id) as bot:
             bot.act("call")
             assert (await bot.next("end")).endswith("call player")
-            assert datetime.fromisoformat((await bot.next("deadline")).partition(" ")[2]).tzinfo
+            await bot.next(r"seconds \d")
             assert (await bot.next("end")).endswith("check decision")
 
     async def stall(port: int, table_id: str) -> None:
@@ -136,9 +137,9 @@ async def test_returning_player_is_sent_the_open_turn(seatwarden: Seatwarden) ->
     async with asyncio.timeout(60), running("threads", seatwarden.amqp_url) as ports:
         (port,) = ports.values()
         async with seated(port, "t1") as first, seated(port, "t1") as second:
-            assert second.turn_id == first.turn_id
-            assert datetime.fromisoformat((await second.next("deadline")).partition(" ")[2]).tzinfo
-            second.writer.write(b"earlier fold\n")
+            assert second.step == first.step
+            await second.next(r"seconds \d")
+            second.writer.write(b"t1 earlier fold\n")
             second.act("call")
             assert (await second.next("end")).endswith("call player")
 

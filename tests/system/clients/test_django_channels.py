@@ -18,7 +18,7 @@ from websockets.exceptions import WebSocketException
 from actors.broker.topology import EVENT_EXCHANGES
 from seatwarden_client.testing import Seatwarden
 from tests.support.clients import CLIENTS, PYTHON_EXAMPLES, guide_section, until
-from tests.system.clients.test_servers import Site
+from tests.system.clients.test_servers import Site, take_table
 
 SETTINGS = """
 import os
@@ -48,7 +48,7 @@ def find_paused(table_ids):
 APPLICATION = """
 from types import SimpleNamespace
 
-from poker.consumers import PlayerConsumer, turns
+from poker.consumers import PlayerConsumer
 
 
 async def application(scope, receive, send):
@@ -74,7 +74,7 @@ async def apply(turn, outcome):
 async def start_turn():
     await engine.open_table("t1")
     event = betting_turn(seat=0, player_id="t1-0", turn_seconds=600, connected=None)
-    turns[event.turn_id] = engine.start_turn(event, on_outcome=apply)
+    engine.start_turn(event, step="h1.0", is_legal=lambda *_: True, on_outcome=apply)
 
 
 async def follow_switch():
@@ -203,7 +203,7 @@ async def test_slow_query_delays_both_without_the_override(site: Site, tmp_path:
     player = await site.sit(0)
     await start_slow_query(site, tmp_path)
 
-    site.click(player, "u1", "call")
+    site.click(player, "h1.0", "call")
     pings = player.pings
     await until(lambda: player.pings > pings + 2 and not site.is_connected(0))
     assert not site.named("turn.acted")
@@ -225,6 +225,10 @@ async def test_shutdown_is_the_operators_failure(site: Site, number: int) -> Non
     reasons = {event["data"].get("reason") for event in site.named("player.disconnected", 0)}
     # A busy machine may have delayed a pong, before or after the signal.
     assert reasons <= {"ping-timeout", "server-restart"}
+
+
+async def test_server_whose_table_is_taken_fails(site: Site, seatwarden: Seatwarden) -> None:
+    await take_table(site, seatwarden.amqp_url)
 
 
 async def test_players_stay_connected_while_a_shutdown_waits_for_a_write(

@@ -25,13 +25,13 @@ async def test_fastapi_recipe(url: str) -> None:
         while not (text := str(await socket.recv())).startswith("end"):
             kind, *words = text.split()
             if kind in replies:
-                await socket.send(replies[kind].format(*words))
+                await socket.send(replies[kind].format(table_id, *words))
         await socket.close()
         return text, time.monotonic() - started
 
     async with fastapi_backend(url) as (_, connect):
         acted, lost = await asyncio.gather(
-            play("acted", {"turn": "{} call", "ping": "pong"}), play("lost", {})
+            play("acted", {"turn": "{} {} call", "ping": "pong"}), play("lost", {})
         )
     assert (acted[0], lost[0]) == ("end call player", "end fold decision")
     assert lost[1] >= 6 + (3 + 15) / 5  # The turn, and the scaled buffer and grace period.

@@ -15,6 +15,7 @@ import psycopg
 import pytest
 
 from actors.broker.node import Installation
+from seatwarden_client import Engine
 from tests.support.clients import PYTHON_EXAMPLES, until
 from tests.support.postgres import Postgres
 from tests.support.rabbitmq.proxy import Proxy
@@ -25,8 +26,8 @@ from tests.system.deployment.broker import DeployedBroker, deploy
 BANK_MS = 600_000
 SCHEMA = f"""
 CREATE TABLE actions (
-    table_id text, turn_id text, action text, card text, amount numeric,
-    PRIMARY KEY (table_id, turn_id)
+    table_id text, step text, turn_id text, action text, card text, amount numeric,
+    PRIMARY KEY (table_id, step)
 );
 CREATE TABLE players (id text PRIMARY KEY, bank_ms integer);
 INSERT INTO players VALUES ('p1', {BANK_MS});
@@ -68,17 +69,15 @@ class Player:
         return message
 
     async def open_turn(self) -> str:
-        """Return the id of the first turn that the player is shown."""
+        """Return the first step that the player is shown."""
         message = await self.read("turns ")
         if turns := json.loads(message.removeprefix("turns ")):
             return str(turns[0][0])
         prompt = await self.read("deadline ")  # The table was still opening.
         return prompt.split()[1]
 
-    async def click(self, turn_id: str) -> str:
-        self.writer.write(f"{turn_id} call\n".encode())
-        reply = await self.read("accepted ", "refused ")
-        return reply.split()[0]
+    def click(self, step: str) -> None:
+        self.writer.write(f"t1 {step} call\n".encode())
 
 
 class Room:
@@ -181,14 +180,15 @@ async def test_dead_socket_does_not_delay_the_exit(room: Room) -> None:
 @pytest.mark.parametrize("how", ["SIGTERM", "SIGTERM in an outage", "Ctrl-C"])
 async def test_restart_waits_for_a_slow_write(room: Room, how: str) -> None:
     player = await room.sit()
-    turn_id = await player.open_turn()
+    step = await player.open_turn()
     if how == "SIGTERM in an outage":
         await room.link.refuse()
 
     blocker = room.connect_to_database()
     with blocker.transaction():
         blocker.execute("LOCK TABLE actions")
-        assert await player.click(turn_id) == "accepted"
+        player.click(step)
+        await until(room.blocked_writers)
         if how == "Ctrl-C":
             os.killpg(room.process.pid, signal.SIGINT)
         else:
@@ -196,20 +196,45 @@ async def test_restart_waits_for_a_slow_write(room: Room, how: str) -> None:
         await asyncio.sleep(WRITE_SECONDS)
         assert room.process.returncode is None
     await room.wait_for_exit()
-    assert room.column("SELECT turn_id FROM actions") == [turn_id]
+    assert room.column("SELECT step FROM actions") == [step]
 
     await room.start()
     player = await room.sit()
-    next_id = await player.open_turn()
-    assert await player.click(turn_id) == "refused"
-    assert await player.click(next_id) == "accepted"
+    next_step = await player.open_turn()
+    player.click(step)
+    player.click(next_step)
     await player.read("played ")
+    assert room.column("SELECT step FROM actions ORDER BY step") == [step, next_step]
     await room.link.restore()
+
+
+async def test_step_that_another_engine_has_saved_is_not_played(room: Room) -> None:
+    player = await room.sit()
+    step = await player.open_turn()
+    room.database.execute("INSERT INTO actions VALUES ('t1', %s, 'other', 'fold')", [step])
+    player.click(step)
+    await player.read("deadline h1.1")
+    assert room.column("SELECT action FROM actions") == ["fold"]
+    assert not any(message.startswith("played") for message in player.messages)
+
+
+async def test_worker_whose_table_is_taken_is_replaced(
+    room: Room, deployed: DeployedBroker
+) -> None:
+    player = await room.sit()
+    step = await player.open_turn()
+    async with Engine(deployed.url("backend")) as engine:
+        await engine.open_table("t1")
+    await until(lambda: (room.folder / "log").read_text().count("Booting worker") == 2)
+    player = await room.sit()
+    assert await player.open_turn() == step
+    player.click(step)
+    await player.read("played ")
 
 
 async def test_failed_writes_lose_no_click_and_charge_the_time_bank_once(room: Room) -> None:
     player = await room.sit()
-    turn_id = await player.open_turn()
+    step = await player.open_turn()
     # A busy machine can make a turn free, so play until one has been charged.
     charges: list[int] = []
     while not any(charges):
@@ -218,19 +243,19 @@ async def test_failed_writes_lose_no_click_and_charge_the_time_bank_once(room: R
         blocker = room.connect_to_database()
         with blocker.transaction():
             blocker.execute("LOCK TABLE actions")
-            assert await player.click(turn_id) == "accepted"
+            player.click(step)
             await until(room.blocked_writers)
             (writer,) = room.blocked_writers()
             room.database.execute("SELECT pg_terminate_backend(%s)", [writer])
             (room.folder / "lose-reply").touch()
             player.messages.clear()
 
-        played = await player.read(f"played {turn_id} ")
-        charges.append(int(played.split()[2]))
+        played = await player.read("played ")
+        charges.append(int(played.split()[1]))
         assert not (room.folder / "lose-reply").exists()
-        player.messages = [each for each in player.messages if turn_id not in each]
+        player.messages = [each for each in player.messages if step not in each]
         prompt = await player.read("deadline ")
-        turn_id = prompt.split()[1]
+        step = prompt.split()[1]
 
     assert room.column("SELECT action FROM actions") == ["call"] * len(charges)
     assert room.column("SELECT bank_ms FROM players") == [BANK_MS - sum(charges)]

@@ -216,7 +216,7 @@ def test_judge(entry: str, change: dict[str, Any], codes: set[str]) -> None:
         "restart": {"at": 23_000},
     }
     entries[entry] |= change
-    common = {"table_id": "t", "seat": 0, "turn_id": "1", "engine": "a"}
+    common = {"table_id": "t", "seat": 0, "turn_id": "1", "step": "h.0", "engine": "a"}
     record = json.dumps([{"type": name, **common, **data} for name, data in entries.items()])
     script = f"""import {{ judge }} from './judge.js';
         console.log(JSON.stringify(judge({record}, ['t'], 23000).violations));"""

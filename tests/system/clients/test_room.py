@@ -1,18 +1,17 @@
 """The tutorial's room wrongs no player in a deploy or a crash."""
 
 import asyncio
+import json
 import signal
 from collections.abc import AsyncIterator
-from contextlib import suppress
 from pathlib import Path
+from random import Random
 
 import pytest
+from websockets.asyncio.client import connect
 from websockets.asyncio.server import ServerConnection, serve
-from websockets.exceptions import ConnectionClosed
 
-from seatwarden_client import Outcome
 from seatwarden_client.testing import Seatwarden
-from tests.support.clients import PYTHON_EXAMPLES, betting_turn, import_example
 from tests.system.clients.room import Room, open_room
 
 pytestmark = pytest.mark.seatwarden(time_scale=1)
@@ -58,7 +57,7 @@ async def test_failed_write_is_repeated_and_only_a_legal_action_counts(room: Roo
         "CREATE TRIGGER fail BEFORE UPDATE ON hands BEGIN SELECT RAISE(FAIL, 'disk full'); END"
     )
     await bob.act(turn, "fold")
-    await ann.act({"turn_id": "earlier"}, "fold")
+    await ann.act(turn | {"step": "earlier"}, "fold")
     for action in ("check", "call", "fold"):
         await ann.act(turn, action)
 
@@ -69,21 +68,79 @@ async def test_failed_write_is_repeated_and_only_a_legal_action_counts(room: Roo
     assert room.actions() == [("ann", "call", "player")]
 
 
-async def test_repeated_save_charges_the_time_bank_once(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL], ids=["deploy", "crash"])
+async def test_click_while_the_engine_is_down_outlasts_the_players_socket(
+    room: Room, number: int
 ) -> None:
-    monkeypatch.chdir(tmp_path)
-    monkeypatch.syspath_prepend(PYTHON_EXAMPLES / "room")
-    database = import_example("room.database")
-    with database.threads:
-        await database.create_schema()
-        hand = await database.load_hand("t1")
-        bank_ms = await database.load_bank_ms("p1")
-        next_hand = hand.after("call")
-        for _ in range(2):
-            await database.save_turn(betting_turn(), Outcome("player", "call"), 700, next_hand)
-        assert await database.load_bank_ms("p1") == bank_ms - 700
-        assert await database.load_hand("t1") == next_hand
+    await room.start()
+    ann = await room.connect("ann")
+    bob = await room.connect("bob")
+    turn = await ann.read("turn")
+    room.engine.send_signal(number)
+    await room.engine.wait()
+    await ann.act(turn, "call")
+    await ann.socket.close()
+    await room.start_engine()
+    await bob.read("action")
+    assert room.actions() == [("ann", "call", "player")]
+
+
+async def test_restarts_lose_and_double_no_click_of_bots(room: Room) -> None:  # noqa: C901
+    async def click_once_at_each_step(player_id: str) -> None:
+        player = await room.connect(player_id)
+        while True:
+            turn = await player.read("turn")
+            if turn["player_id"] == player_id and turn["step"] not in clicks:
+                clicks[turn["step"]] = random.choice(turn["actions"])
+                await asyncio.sleep(0.05)
+                await player.act(turn, clicks[turn["step"]])
+
+    async def wait_for_both_tables() -> None:
+        # A lost click would stop its table for the turn's 600 seconds.
+        query = "SELECT count(*) FROM actions WHERE table_id = ?"
+        for table_id in ("ring", "cup"):
+            (before,) = room.database.execute(query, [table_id]).fetchone()
+            async with asyncio.timeout(60):
+                while room.database.execute(query, [table_id]).fetchone()[0] < before + 3:  # noqa: ASYNC110
+                    await asyncio.sleep(0.05)
+
+    async def deploy() -> None:
+        room.engine.terminate()
+        assert await room.engine.wait() == 0
+        await room.start_engine()
+
+    async def kill_with_a_locked_database() -> None:
+        room.database.execute("BEGIN IMMEDIATE")
+        await asyncio.sleep(0.5)
+        room.engine.kill()
+        await room.engine.wait()
+        room.database.execute("ROLLBACK")
+        await room.start_engine()
+
+    async def overlap() -> None:
+        old = room.engine
+        await room.start_engine()
+        assert await asyncio.wait_for(old.wait(), 60) == 1
+
+    async def roll_back() -> None:
+        await overlap()
+        await deploy()
+
+    random = Random(1)
+    clicks: dict[str, str] = {}
+    await room.start()
+    async with asyncio.TaskGroup() as tasks:
+        names = ("ann", "bob", "carol", "dave")
+        bots = [tasks.create_task(click_once_at_each_step(name)) for name in names]
+        await wait_for_both_tables()
+        for restart in (deploy, kill_with_a_locked_database, overlap, overlap, roll_back):
+            await restart()
+            await wait_for_both_tables()
+        for bot in bots:
+            bot.cancel()
+    saved = room.database.execute("SELECT step, action, ended_by FROM actions").fetchall()
+    assert saved == [(step, clicks[step], "player") for step, _, _ in saved]
+    assert len(clicks) - len(saved) <= 2  # The last click at each table may be on its way.
 
 
 async def test_hand_continues_when_the_players_return_after_a_crash(room: Room) -> None:
@@ -106,7 +163,8 @@ async def test_hand_continues_when_the_players_return_after_a_crash(room: Room) 
     repeated = await dave.read("turn")
     assert repeated["player_id"] == "dave"
 
-    await dave.act(interrupted, "fold")
+    assert repeated["step"] == interrupted["step"]
+    await dave.act(first, "fold")
     await dave.act(repeated, "check")
     await dave.read("action")
     assert room.actions() == [("carol", "call", "player"), ("dave", "check", "player")]
@@ -124,7 +182,7 @@ async def test_player_with_a_dead_socket_returns_in_the_grace_period(room: Room)
     await asyncio.sleep(6 + 1 + 3 + 1)  # A connected player would have been folded by now.
 
     ann = await room.connect("ann")
-    assert (await ann.read("turn"))["turn_id"] == turn["turn_id"]
+    assert (await ann.read("turn"))["step"] == turn["step"]
     await ann.act(turn, "call")
     await bob.read("action")
     assert room.actions() == [("ann", "call", "player")]
@@ -147,7 +205,7 @@ async def test_tournament_turn_outlasts_a_gateways_restart(room: Room, number: i
     await normal_time
 
     carol = await room.connect("carol")
-    assert (await carol.read("turn"))["turn_id"] == turn["turn_id"]
+    assert (await carol.read("turn"))["step"] == turn["step"]
     await carol.act(turn, "call")
     await carol.read("action")
     assert room.actions() == [("carol", "call", "player")]
@@ -185,12 +243,16 @@ async def test_gateway_drops_only_the_player_who_stops_reading(room: Room) -> No
         bob = await room.connect("bob")
         bobs_link = await links.get()
         bob.socket.transport.pause_reading()
-        with suppress(ConnectionClosed):
-            while True:
-                await bobs_link.send("x" * 100_000)
-                await asyncio.sleep(0.01)
-        await ann.socket.send("u1 call")
-        assert await anns_link.recv() == "u1 call"
+        for _ in range(300):
+            await bobs_link.send(json.dumps({"padding": "x" * 100_000}))
+            await asyncio.sleep(0.01)
+        bob.socket.transport.resume_reading()
+        await bob.reading
+        await ann.socket.send("ring h1.0 call")
+        while await anns_link.recv() != "ring h1.0 call":
+            pass
+        async with connect(f"ws://127.0.0.1:{room.port}/ann", proxy=None) as compressing:
+            assert compressing.protocol.extensions == []
 
         room.gateway.send_signal(signal.SIGINT)
         assert await room.gateway.wait() == 0

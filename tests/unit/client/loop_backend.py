@@ -7,13 +7,14 @@ import asyncio
 import sys
 import time
 from collections.abc import Iterator
+from contextlib import suppress
 from queue import Queue
 from threading import Event, Lock, Thread
 from unittest.mock import AsyncMock, patch
 
 import pytest
 
-from seatwarden_client import ClientError, sync
+from seatwarden_client import ClientError, TableStoppedError, UnsavedActionsError, sync
 from tests.support.clients import betting_turn
 from tests.unit.client.outcome_backend import (
     WAIT_SECONDS,
@@ -110,9 +111,44 @@ def wait_on_handles() -> None:
             failing.wait()
         idle = engine.run_table("t1", lambda _, stopping: stopping.wait(), is_new=True)
         assert not idle.has_ended
-    idle.wait()
+    with pytest.raises(TableStoppedError) as caught:
+        idle.wait()
+    assert caught.value.reason == "close"
     with pytest.raises(OSError, match=r"^$"):
         failing.wait()
+
+
+def stop_after_a_failed_save(stop: Stop) -> None:
+    def play(*_: object) -> None:
+        turn = engine.start_turn(betting_turn(), step="h1.0", is_legal=lambda *_: True)
+        assert turn.step == "h1.0"
+        assert turn.wait().action == "call"
+        raise OSError
+
+    engine = open_engine().start()
+    engine.open_table("t1", is_new=True)
+    assert not engine.click("t1", "p1", "h1.0", "call")
+    with pytest.raises(OSError, match=r"^$"):
+        engine.run_table("t1", play, is_new=True).wait()
+    for each in (stop, sync.Engine.close):
+        with pytest.raises(UnsavedActionsError, match="action call"):
+            each(engine)
+    assert not engine.click("t1", "p1", "h1.1", "call")
+
+
+def run_again_after_each_error() -> None:
+    def supervise() -> None:
+        while not has_closed.is_set():
+            with suppress(ClientError):
+                engine.run_table("t1", lambda _, stopping: stopping.wait(), is_new=True).wait()
+
+    has_closed = Event()
+    with open_engine() as engine:
+        thread = Thread(target=supervise)
+        thread.start()
+        time.sleep(0.05)
+    has_closed.set()
+    thread.join()
 
 
 def exit_during_a_save() -> None:
@@ -138,4 +174,7 @@ if __name__ == "__main__":
     release_from_a_thread_that_the_loop_started()
     close_table_under_a_lock()
     wait_on_handles()
+    for each in (sync.Engine.close, release, close_table):
+        stop_after_a_failed_save(each)
+    run_again_after_each_error()
     exit_during_a_save()

@@ -5,6 +5,7 @@ import gc
 import logging
 import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import nullcontext, suppress
 from contextvars import ContextVar
 from typing import Any
 from unittest.mock import Mock
@@ -81,10 +82,12 @@ def database() -> Database:
 @pytest.fixture
 async def engine(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Engine]:
     monkeypatch.setattr("seatwarden_client.engine.RELEASE_SECONDS", 0)
-    async with Engine(UNREACHABLE, find_paused=lambda _: [], drain_seconds=0) as engine:
-        for table_id in ("t1", "t2"):
-            await engine.open_table(table_id, is_new=True)
-        yield engine
+    engine = await Engine(UNREACHABLE, find_paused=lambda _: [], drain_seconds=0).start()
+    for table_id in ("t1", "t2"):
+        await engine.open_table(table_id, is_new=True)
+    yield engine
+    with suppress(UnsavedActionsError):  # Some tests make a call fail.
+        await engine.close()
 
 
 # -- Ordinary play
@@ -304,7 +307,8 @@ async def test_failed_call_is_logged_and_the_next_one_runs(
     apply = Mock(side_effect=[error, None])
     start(engine, apply, seat=1).act("raise")
     start(engine, apply, seat=2).act("call")
-    await engine.close()
+    with pytest.raises(UnsavedActionsError, match="turn u1"):
+        await engine.close()
     assert apply.call_count == 2
     (message,) = logged(caplog, logging.ERROR)
     assert "turn u1 at table t1 (action raise" in message
@@ -323,7 +327,8 @@ async def test_cancelling_every_task_loses_no_action_silently(
 
     later.act("fold")
     database.available.set()
-    await engine.close()
+    with pytest.raises(UnsavedActionsError, match="turn u1") if passes else nullcontext():
+        await engine.close()
     is_logged = any("turn u1" in message for message in logged(caplog, logging.ERROR))
     assert database.saved == (["u2"] if is_logged else ["u1", "u2"])
 

@@ -17,6 +17,7 @@ from seatwarden_client import (
     Engine,
     HandEnded,
     TableClosed,
+    TableStoppedError,
     Turn,
     UnsavedActionsError,
 )
@@ -131,20 +132,6 @@ async def test_loop_does_not_wait_for_itself(
     await until(lambda: seen)
     assert seen == [True]
     assert errors(caplog) == []
-
-
-async def test_loops_may_release_each_others_tables(engine: Engine) -> None:
-    async def play(table_id: str, _: asyncio.Event) -> None:
-        await barrier.wait()
-        for each in ("t1", "t2"):
-            await engine.release_table(each)
-        ended.append(table_id)
-
-    barrier = asyncio.Barrier(2)
-    ended: list[str] = []
-    for table_id in ("t1", "t2"):
-        engine.run_table(table_id, play, is_new=True)
-    await until(lambda: len(ended) == 2)
 
 
 @each_stop
@@ -290,7 +277,8 @@ async def test_loop_that_deals_again_after_a_stop_lets_other_tables_save(
     releasing = asyncio.create_task(engine.release_table("t1"))
     await asyncio.sleep(0.05)
     game.is_available.set()
-    await run.wait()
+    with pytest.raises(TableStoppedError):
+        await run.wait()
     await releasing
     assert caplog.text.count("did not start turn") == 1
 
@@ -318,22 +306,7 @@ async def test_handle_covers_the_calls_of_turns_that_start_after_the_loop(engine
     engine.publish(TableClosed(table_id="t1"))
     with pytest.raises(KeyError):
         await run.wait()
-
-
-async def test_loops_may_close_each_others_tables(
-    engine: Engine, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    async def play(table_id: str, _: asyncio.Event) -> None:
-        await barrier.wait()
-        await engine.publish(TableClosed(table_id=others[table_id]))
-
-    confirmation = asyncio.Future[str]()
-    confirmation.set_result("id")
-    monkeypatch.setattr(engine._publisher, "publish", Mock(return_value=confirmation))  # noqa: SLF001
-    barrier = asyncio.Barrier(2)
-    others = {"t1": "t2", "t2": "t1"}
-    runs = [engine.run_table(table_id, play, is_new=True) for table_id in others]
-    await asyncio.gather(*(run.wait() for run in runs))
+    await engine.open_table("t1", is_new=True)
 
 
 async def test_handle_raises_the_loops_error(engine: Engine) -> None:

@@ -191,7 +191,7 @@ def test_reads_in_any_order_end_with_the_stored_state(data: st.DataObject) -> No
         elif move == "release":
             opened.discard(table_id)
             published.pop(table_id, None)
-            tables[table_id].stop("released")
+            tables[table_id].stop("released", "release")
         elif move.startswith("change"):
             stored[table_id] = not stored[table_id]
             begin_a_read(table_id if move == "change" else "ab")

@@ -56,6 +56,7 @@ HARMLESS_AFTER_CLOSING: dict[str, Call] = HARMLESS_AFTER_ENDING | {
 }
 PLAIN_CALLS: dict[str, Call] = HARMLESS_AFTER_CLOSING | {
     "Engine.start_turn": lambda backend: backend.engine.start_turn(betting_turn(turn_id="u2")),
+    "Engine.click": lambda backend: backend.engine.click("t1", "p1", "h1.0", "call"),
     "Engine.open_turns": lambda backend: backend.engine.open_turns("t1"),
     "Engine.publish": lambda backend: backend.engine.publish(
         HandEnded(table_id="t1", hand_id="h1")
@@ -80,6 +81,7 @@ AWAITED_CALLS: dict[str, Call] = {
     **FLUSHING_CALLS,
     "Engine.query": lambda backend: backend.engine.query("t1"),
     "Engine.run_table": lambda backend: backend.engine.run_table("t1", AsyncMock()),
+    "Engine.run_until": lambda backend: backend.engine.run_until(backend.turn),
     "Engine.open_table": lambda backend: backend.engine.open_table("t1"),
     "Engine.refresh_pauses": lambda backend: backend.engine.refresh_pauses(),
     "Engine.wait_for_table": lambda backend: backend.engine.wait_for_table("t1"),

@@ -59,6 +59,11 @@ def test_engine_whose_clock_is_ahead_can_be_replaced():
     assert notices(driver.fail_over().send(late)) == [("/fast", "/new")] * 2
 
 
+def test_engine_can_be_replaced_after_the_workers_clock_was_corrected():
+    driver = ShardDriver().send(opening("/dead", 3600)).outage(3600, 0, detected=0)
+    assert notices(driver.fail_over().send(opening("/new", 5))) == [("/dead", "/new")]
+
+
 def test_gateway_cannot_take_a_table():
     driver = ShardDriver().send(opening("/a", 0), opening("/gateway", 5, role=Role.GATEWAY))
     assert notices(driver) == []

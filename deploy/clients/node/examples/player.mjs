@@ -1,5 +1,5 @@
 // A player's app for server.mjs, which only prints what the server sends. Usage: node player.mjs PORT.
-// A real app calls `act(turnId, action, tableId)` when the player chooses an action, and `disconnect()` at a logout.
+// A real app calls `act(tableId, step, action)` when the player chooses an action, and `disconnect()` at a logout.
 //
 // It reconnects after 5 seconds of silence, the sum of the server's options `pingInterval` and `pingTimeout`. It then
 // repeats the player's last action at each table, which the code calls a click, in case that action was lost.
@@ -34,9 +34,9 @@ socket.on('connect_error', ({ message }) => {
   if (!socket.active) lastClicks.clear(); // The login was refused.
 });
 
-function act(turnId, action, tableId) {
+function act(tableId, step, action) {
   if (!socket.active) return; // Logged out.
-  const click = [turnId, action]; // If tables can share a turn id, send and check tableId too.
+  const click = [tableId, step, action];
   lastClicks.delete(tableId); // So that it becomes the newest.
   lastClicks.set(tableId, click);
   const [oldest] = lastClicks.keys();

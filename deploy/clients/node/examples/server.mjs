@@ -1,5 +1,5 @@
 // A socket.io server that is both an engine and a gateway. Usage: node server.mjs AMQP_URL PORT.
-// At each table, it gives turns to seats 0 and 1 alternately.
+// At each table, it gives turns to seats 0 and 1 alternately. Each hand has one turn, and nothing is stored.
 import { createServer } from 'node:http';
 import { Engine, Gateway, limitFloods } from 'seatwarden-client';
 import { Server } from 'socket.io';
@@ -9,14 +9,16 @@ const engine = await new Engine(url).start();
 const gateway = await new Gateway(url).start();
 const http = createServer().listen(Number(port), '127.0.0.1', () => console.log('Listening'));
 http.keepAliveTimeout = 130_000; // Longer than your proxy's, or an action that is sent by HTTP polling can be lost.
-// The default ping options notice a dead connection too late.
-const io = new Server(http, { maxHttpBufferSize: 4096, pingInterval: 2000, pingTimeout: 3000 });
+const io = new Server(http, {
+  pingInterval: 2000, pingTimeout: 3000, // The defaults notice a dead connection too late.
+  maxHttpBufferSize: 4096,
+  perMessageDeflate: false, // The flood limit counts bytes on the wire, so compression would let a flood through.
+});
 limitFloods(http, io);
 const turns = new Map(); // The open turn of each table.
 
-function showCountdown(audience, { event: { seat, turn_id }, deadline }) {
-  const seconds = deadline ? (deadline - Date.now()) / 1000 : null;
-  audience.emit('countdown', { seat, turn_id, seconds });
+function showCountdown(audience, { event, step, secondsLeft }) {
+  audience.emit('countdown', { seat: event.seat, step, seconds: secondsLeft });
 }
 
 async function play(table_id) {
@@ -24,9 +26,13 @@ async function play(table_id) {
     const hand_id = crypto.randomUUID();
     const turn = engine.startTurn({
       table_id, seat, hand_id, turn_id: crypto.randomUUID(), player_id: `${table_id}-${seat}`, turn_seconds: 6,
-      format: 'cash', to_call: 50, big_blind: 100,
+      format: 'cash', street: 'preflop', to_call: 50, big_blind: 100,
       contributed: 50, pots: [150], // In the whole hand, not only on this street.
-    }, { onDeadline: () => showCountdown(io.to(table_id), turn) });
+    }, {
+      step: `${hand_id}.0`, // The hand, and how many actions it has had.
+      isLegal: (action) => ['call', 'fold'].includes(action),
+      onDeadline: () => showCountdown(io.to(table_id), turn),
+    });
     turns.set(table_id, turn);
     const { action, by } = await turn.outcome;
     io.to(table_id).emit('action', { seat, action, by });
@@ -45,10 +51,8 @@ io.on('connection', (socket) => {
     engine.runTable(table, play);
   }
   if (turns.get(table)) showCountdown(socket, turns.get(table)); // A player who returns may have missed it.
-  socket.on('act', (turnId, action) => {
-    const turn = turns.get(table);
-    const isOwn = turn && turn.event.seat === seat && turn.event.turn_id === turnId;
-    if (isOwn && ['call', 'fold'].includes(action)) turn.act(action);
+  socket.on('act', (tableId, step, action) => {
+    if (tableId === table) engine.click(table, `${table}-${seat}`, step, action);
   });
 });
 
@@ -57,10 +61,10 @@ function fail(error) {
   process.exitCode = 1;
 }
 
-async function stop() {
-  await engine.close().catch(fail); // This waits for each table's `play`, and fails if an action may be unsaved.
-  http.close();
-  await gateway.close().catch(fail);
-  process.exit();
-}
-process.on('SIGTERM', stop).on('SIGINT', stop); // Not `once`, because npm can repeat a signal.
+const stopping = Promise.withResolvers();
+process.on('SIGTERM', stopping.resolve).on('SIGINT', stopping.resolve); // Not `once`, because npm can repeat a signal.
+await engine.runUntil(stopping.promise).catch(fail); // This fails if another engine takes a table.
+await engine.close().catch(fail); // This waits for each table's `play`, and fails if an action may be unsaved.
+http.close();
+await gateway.close().catch(fail);
+process.exit();

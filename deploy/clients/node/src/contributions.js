@@ -5,7 +5,7 @@
 // it is enough to watch a sample of the players.
 import { toExact } from './validation.js';
 
-// The most players that the sample holds. A player counts once for each hand. A full sample ignores further
+// The most players in the sample. A player counts once for each hand. A full sample ignores further
 // players. If it evicted its oldest player instead, an engine with 2,000 busy tables would forget every player
 // before their next turn.
 const SAMPLE_SIZE = 1000;

@@ -1,6 +1,7 @@
 import { channel } from 'node:diagnostics_channel';
 
 const TIMEOUT_STEP_MS = 100;
+const FAILURE_DELAY_MS = 10;
 
 /** Gets every error of a callback. The client only logs those errors, so testing.js needs this to fail a test. */
 export const failures = channel('seatwarden-client:callback-failure');
@@ -18,6 +19,21 @@ export class ClientError extends Error {
     }
     this.code = code;
   }
+}
+
+/** Return the error for a game that has stopped before its end. */
+export function stoppedError(reason, message) {
+  return Object.assign(new ClientError('closed', message), { reason });
+}
+
+/**
+ * Reject, but only after a timer. A program may repeat a call after each error. If every call failed at once, as it
+ * would while the engine is closing, no other table could ever save its action.
+ */
+export function failSlowly(error) {
+  const { promise, reject } = deferred();
+  setTimeout(reject, FAILURE_DELAY_MS, error);
+  return promise;
 }
 
 /** Describe an error. A failure to connect to several addresses has no message, only a code. */

@@ -1,22 +1,22 @@
 // One open turn of an engine: its phase, its clock, and when it expires.
 //
 // The service's messages may be late or out of order, and the service may have sent them before it received the
-// engine's latest pause or extension. So a decision is not applied when it arrives, but *held* until the turn
+// engine's latest pause or extension. So a decision is not applied when it arrives, but only when the turn
 // expires. A turn starts in the phase `AWAITING_DECISION`:
 //
 //     phase              event                               next phase
 //     -----------------  ----------------------------------  ------------------
 //     AWAITING_DECISION  a message is overdue                same, with a query
 //     AWAITING_DECISION  the turn is uncovered or refused    AWAITING_FALLBACK
-//     AWAITING_*         a decision arrives                  HOLDING_DECISION
+//     AWAITING_*         a decision arrives                  DECIDED
 //     AWAITING_DECISION  it expires despite a last query     ENDED, by fallback
 //     AWAITING_FALLBACK  it expires                          ENDED, by fallback
-//     HOLDING_DECISION   it expires                          ENDED, by decision
+//     DECIDED            it expires                          ENDED, by decision
 //     any but ENDED      an action or a cancellation         ENDED
 //
 // A pause is not a phase: it stops the turn's clock in any phase. In shadow mode, only the last row applies.
 //
-// When a turn *expires* depends on its phase. A turn that holds a decision expires when the player's countdown
+// When a turn *expires* depends on its phase. A decided turn expires when the player's countdown
 // ends. Any other turn expires at its *fallback deadline*, which is the latest of:
 //
 // - the end of the turn timer and the time bank, plus the policy's *allowance*. The allowance is the most extra time
@@ -51,7 +51,7 @@ import { deferred } from './errors.js';
 export const OVERDUE_MS = 500; // How late a message may be before the table is queried.
 // The wait before a turn's query is repeated. It doubles with each repetition.
 const RECHECK_MS = 2000;
-// The most time, in total, for which stalls may keep a turn open: first if it holds a decision, and second if it is
+// The most time, in total, for which stalls may keep a turn open: first if it is decided, and second if it is
 // due to fall back. Without these two limits, a backend that keeps stalling would never end the turn.
 const MAX_DECISION_WAIT_MS = 15_000;
 const MAX_FALLBACK_WAIT_MS = 60_000;
@@ -62,13 +62,15 @@ const MARGIN_MS = 15_000;
 
 export const AWAITING_DECISION = Symbol('awaiting decision');
 const AWAITING_FALLBACK = Symbol('awaiting fallback');
-export const HOLDING_DECISION = Symbol('holding decision');
+export const DECIDED = Symbol('decided');
 export const ENDED = Symbol('ended');
 
 /** One turn: its phase, what the service has sent for it, and when it expires. */
 export class OpenTurn {
   phase = AWAITING_DECISION;
-  held; // The held `decision`, and `wasEarly`: whether it arrived while the countdown was running or paused.
+  step; // What a click must name.
+  isLegal;
+  received; // The service's `decision`, and `wasEarly`: whether it arrived while the countdown was running or paused.
   fallbackReason = 'unavailable';
   outcome; // Set at the end, unless the turn was abandoned.
   result = deferred();
@@ -88,6 +90,7 @@ export class OpenTurn {
   allowanceMs;
   messageDue; // When the service should send its next message. Each query postpones this.
   announcedStates = new Set();
+  bankFigureMs = 0; // The time bank used, if a `seat.changed` has reported it.
   // Whether the turn is uncovered, and no failure of the service has affected it. Such a turn has no allowance, and
   // the engine measures its time bank.
   isPlainTimer = false;
@@ -124,7 +127,7 @@ export class OpenTurn {
   /** When to apply the decision or else to fall back, which is infinite during a pause. */
   get expiresAt() {
     if (this.table.isPaused) return Infinity;
-    if (this.phase === HOLDING_DECISION) return this.countdown.end;
+    if (this.phase === DECIDED) return this.countdown.end;
     let allowedUntil = this.countdown.bankEnd;
     if (!this.isPlainTimer) allowedUntil += this.allowanceMs;
     return Math.max(this.countdown.end, this.#latestActBy + MARGIN_MS, allowedUntil);
@@ -186,8 +189,8 @@ export class OpenTurn {
   }
 
   /** Keep a decision until the player's time has ended. */
-  hold(decision) {
-    this.phase = HOLDING_DECISION;
+  receiveDecision(decision) {
+    this.phase = DECIDED;
     if (this.isServiceBehind) {
       // Let the countdown run to the end of the time bank. The decision may have overtaken the `seat.changed` that
       // announces the time bank. The countdown would then end with the extended turn timer, and the player would
@@ -198,7 +201,7 @@ export class OpenTurn {
       this.countdown.extendTo(this.countdown.end);
     }
     const wasEarly = this.expiresAt > now() + JITTER_MS;
-    this.held = { decision, wasEarly };
+    this.received = { decision, wasEarly };
   }
 
   /** Give the backend the outcome, or an error. */
@@ -241,7 +244,7 @@ export class OpenTurn {
 
   /** How much longer the backend's stalls may keep the turn open. */
   get waitMsLeft() {
-    if (this.phase === HOLDING_DECISION) return MAX_DECISION_WAIT_MS - this.#waitedMs;
+    if (this.phase === DECIDED) return MAX_DECISION_WAIT_MS - this.#waitedMs;
     return MAX_FALLBACK_WAIT_MS - this.#waitedMs;
   }
 
@@ -280,11 +283,12 @@ export class OpenTurn {
    * outstanding postponement of that kind, and all the postponements before that one.
    */
   observeChange(change, time) {
+    this.bankFigureMs = change.time_bank_used_ms ?? this.bankFigureMs;
     const index = this.#unappliedPostponements().findIndex(({ type }) => type === change.trigger);
     if (index >= 0 && change.seq >= this.#latestSeq) this.#postponementsApplied += index + 1;
 
     // Take the current time to be no earlier than the message's own time. If this host's clock is behind the
-    // service's, the deadlines would otherwise seem further away than they are, and the decision would be held for
+    // service's, the deadlines would otherwise seem further away than they are, and the decision would wait for
     // that much longer.
     const sentAt = new Date(time);
     const current = Math.max(sentAt, Date.now());
@@ -334,7 +338,7 @@ export class OpenTurn {
 
   /** Hide or extend a countdown that has run out, and return when to check again. */
   advanceCountdown(isAnswering) {
-    if (this.phase === HOLDING_DECISION) return Infinity;
+    if (this.phase === DECIDED) return Infinity;
     const time = now();
     let dueAt = this.countdown.end;
     if (this.phase === AWAITING_DECISION) {

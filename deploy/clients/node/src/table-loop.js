@@ -6,7 +6,7 @@
 // The client cannot see what a loop has saved. It assumes that the loop may start the next *round* before it saves
 // one, but no more. A round is a turn, or several turns that overlap.
 import { setMaxListeners } from 'node:events';
-import { ClientError, deferred, describe, reportFailure } from './errors.js';
+import { ClientError, deferred, describe, failSlowly, reportFailure } from './errors.js';
 import { ENDED } from './open-turn.js';
 
 const WARNING_MS = 10_000; // How long a loop may be stopping before it is logged.
@@ -14,7 +14,8 @@ const MAX_ROUND_TURNS = 32; // Bounds a round at a table whose turns always over
 
 export class TableLoop {
   ended = deferred(); // Rejects only if the loop is given up.
-  error; // What the loop's handle rejects with.
+  error; // What the loop has thrown.
+  interruption; // The error of a stop that has left the game unfinished.
   #controller = new AbortController();
   #engine;
   #isPlaying = false;
@@ -37,10 +38,10 @@ export class TableLoop {
     return actionsOf([...this.#previousRound, ...this.#round]);
   }
 
-  /** Open the table, and then call `play`. `onFailure` is called if that fails while the table is running. */
-  async run(play, options, onFailure) {
+  /** Call `open` until it succeeds, and then `play`. `onFailure` is called if `play` fails. */
+  async run(open, play, onFailure) {
     try {
-      await this.#open(options);
+      await this.#open(open);
       if (this.isStopping) return;
       this.#isPlaying = true;
       await play(this.table.id, this.#controller.signal);
@@ -50,7 +51,7 @@ export class TableLoop {
       reportFailure(error);
       const problem = `The loop of table ${this.table.id} failed; ${describeActions(this.actions)}`;
       this.#engine._log('error', `${problem}: ${error?.stack ?? describe(error)}`);
-      if (!this.isStopping) onFailure();
+      onFailure();
     } finally {
       this.#end();
     }
@@ -58,8 +59,9 @@ export class TableLoop {
 
   /** The `wait` of the loop's handle. */
   wait = async () => {
-    await this.ended.promise;
-    if (this.error) throw this.error;
+    await this.ended.promise.catch(failSlowly);
+    const error = this.error ?? this.interruption;
+    if (error) await failSlowly(error);
   };
 
   /** Remember a turn whose outcome this loop must save. */
@@ -93,10 +95,10 @@ export class TableLoop {
   }
 
   /** Open the table, unless it is stopped first. No caller could repeat a failed attempt, so repeat it here. */
-  async #open(options) {
+  async #open(open) {
     for (let failures = 0; !this.isStopping; failures++) {
       try {
-        await this.#engine.openTable(this.table.id, options);
+        await open();
         return;
       } catch (error) {
         if (this.isStopping) return;
@@ -125,8 +127,13 @@ export class TableLoop {
   }
 }
 
+/** Return the error for accepted actions that may be unsaved. */
+export function unsavedError(problem, outcomes) {
+  return Object.assign(new ClientError('unsaved', `${problem}; ${describeActions(outcomes)}`), { outcomes });
+}
+
 /** Return the end of a sentence about actions that may be unsaved. It leaves out discarded cards. */
-export function describeActions(actions) {
+function describeActions(actions) {
   if (!actions.length) return 'no action was accepted in its latest turns';
   const names = actions.map(
     ({ event, outcome }) =>

@@ -9,7 +9,7 @@
 //     OPENING, OPEN      another engine has opened it              TAKEN
 //     STOPPING           its loop has ended                        STOPPED
 //
-// A table begins as STOPPED, and the engine forgets it in that state once it holds nothing. An engine without
+// A table begins as STOPPED, and the engine forgets it in that state once it has nothing left. An engine without
 // `findPaused` may start turns there too.
 //
 // `stop` is the one way to stop a table, and `wait` is the one way to wait for that. A table can be opened again
@@ -17,8 +17,9 @@
 //
 // Times are in milliseconds on the monotonic clock.
 import { CardChoices } from './choices.js';
+import { EarlyClicks } from './clicks.js';
 import { now } from './countdown.js';
-import { ClientError } from './errors.js';
+import { ClientError, stoppedError } from './errors.js';
 import { timestamp } from './messages.js';
 import { toMonotonic } from './open-turn.js';
 
@@ -33,6 +34,7 @@ export class Table {
   openedUs; // When the engine last opened the table, by which the service orders two engines.
   turns = new Map(); // The open turns by seat, oldest first.
   choices = new CardChoices();
+  clicks = new EarlyClicks();
   chosenAt = -Infinity;
   pausedAt;
   isPauseForeign = false; // Whether the pause is another process's, which only the service knows of.
@@ -55,8 +57,8 @@ export class Table {
 
   /** Let the engine forget the table, if that loses nothing. */
   forgetIfIdle() {
-    const holdsAnything = this.turns.size || this.choices.size || this.loops.size || this.isPaused;
-    if (this.state === STOPPED && !holdsAnything) this.#onIdle(this);
+    const hasAnything = this.turns.size || this.choices.size || this.loops.size || this.isPaused;
+    if (this.state === STOPPED && !hasAnything) this.#onIdle(this);
   }
 
   // -- Opening
@@ -140,9 +142,12 @@ export class Table {
     return Array.from(this.loops).some((loop) => loop.isStopping);
   }
 
-  /** Abandon the open turns, forget the pause and the choices, and ask the loop to end. */
-  stop(reason, { isTaken = false } = {}) {
-    if (isTaken) {
+  /**
+   * Abandon the open turns, forget the pause and the choices, and ask the loop to end. `reason` is `close`, `release` or
+   * `takeover`, or undefined if the backend has ended the game.
+   */
+  stop(message, reason) {
+    if (reason === 'takeover') {
       this.state = TAKEN; // It keeps `openedUs`, so the service ignores its events.
     } else if (this.state !== TAKEN) {
       this.state = STOPPING;
@@ -150,7 +155,7 @@ export class Table {
     }
     // Do not end the turns with the outcome `cancelled`. The table's loop would carry on and publish `hand.ended`,
     // and the service would refuse the next engine's turns in that hand.
-    for (const turn of this.turns.values()) turn.abandon(new ClientError('closed', `${reason} during the turn`));
+    for (const turn of this.turns.values()) turn.abandon(new ClientError('closed', `${message} during the turn`));
     this.resume();
     this.pauseCheck?.abort();
     this.choices = new CardChoices();
@@ -158,8 +163,11 @@ export class Table {
     this.#outdatedRead = this.#readsBegun;
     this.#endRecovery();
 
-    // The backend must not pay out a table that plays on.
-    if (isTaken && this.latestLoop) this.latestLoop.error = new ClientError('closed', reason);
+    // The backend must not pay out a game that another engine will continue.
+    const interrupted = reason === 'takeover' ? this.latestLoop : this.loop;
+    if (reason && interrupted) {
+      interrupted.interruption = stoppedError(reason, `${message} before the game at table ${this.id} had ended`);
+    }
     this.latestLoop = undefined;
     this.loop?.stop();
     this.#settle();

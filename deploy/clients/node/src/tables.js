@@ -7,21 +7,27 @@
 // and asks the service from time to time whether it has ended.
 import { PAUSE_EVENTS } from './client.js';
 import { now } from './countdown.js';
+import { deferred, stoppedError } from './errors.js';
 import { idsOf } from './messages.js';
 import { STOPPED, TAKEN, Table } from './table.js';
+import { unsavedError } from './table-loop.js';
 
-// The least time for which card choices are kept at a table that holds nothing else.
+// The least time for which card choices are kept at a table that has nothing else.
 const CHOICE_MS = 3_600_000;
 // The first wait between two queries about an adopted pause. It doubles up to the maximum.
 const PAUSE_CHECK_MS = 2000;
 const MAX_PAUSE_CHECK_MS = 30_000;
+// How many tables' unsaved actions are remembered after the tables have stopped.
+const MAX_STOPPED_UNSAVED = 1000;
 // The events that could change or end the next engine's turn if they arrived late.
 export const WITHDRAWN_EVENTS = ['turn.started', 'card.chosen', ...PAUSE_EVENTS, 'seat.vacated', 'table.closed'];
 
 /** The tables of one engine, by id. */
 export class Tables {
+  takeover = deferred(); // Rejects when another engine first takes one of the tables.
   #client;
   #byId = new Map();
+  #unsaved = new Map(); // The actions that a failed loop may not have saved, by table, oldest first.
   #sweptAt = now();
   #clockBehindMs = 0; // How far this host's clock is known to be behind the service's.
   #lastOpenedUs = 0;
@@ -46,7 +52,15 @@ export class Tables {
   }
 
   #forget = (table) => {
-    if (this.#byId.get(table.id) === table) this.#byId.delete(table.id);
+    if (this.#byId.get(table.id) !== table) return;
+    this.#byId.delete(table.id);
+    if (!this.#unsaved.has(table.id)) return;
+    // The backend may never open these tables again, so keep only those that it has stopped last.
+    const actions = this.#unsaved.get(table.id);
+    this.#unsaved.delete(table.id);
+    this.#unsaved.set(table.id, actions);
+    const stopped = Array.from(this.#unsaved.keys()).filter((id) => !this.#byId.has(id));
+    for (const id of stopped.slice(0, -MAX_STOPPED_UNSAVED)) this.#unsaved.delete(id);
   };
 
   /**
@@ -60,6 +74,26 @@ export class Tables {
       if (table.state === STOPPED && isUnused && table.chosenAt < this.#sweptAt) this.#forget(table);
     }
     this.#sweptAt = now();
+  }
+
+  // -- Actions that may be unsaved
+
+  get unsavedActions() {
+    return Array.from(this.#unsaved.values()).flat();
+  }
+
+  recordUnsaved(id, actions) {
+    if (actions.length) this.#unsaved.set(id, actions);
+  }
+
+  /** Call this when a table has been opened again, because its game then starts from what is stored. */
+  forgetUnsaved(id) {
+    this.#unsaved.delete(id);
+  }
+
+  /** Throw if a payout at the table could miss an action. */
+  checkSaved(id) {
+    if (this.#unsaved.has(id)) throw unsavedError(`The loop of table ${id} has failed`, this.#unsaved.get(id));
   }
 
   // -- Which engine runs a table
@@ -84,7 +118,8 @@ export class Tables {
     const remedy = 'Release a table, or close its engine, before another engine opens it';
     this.#client._log('error', `${opened_by} has opened table ${table_id}, so this engine has stopped it. ${remedy}`);
     this.#client._withdraw(table_id, WITHDRAWN_EVENTS);
-    table.stop(`Another engine opened table ${table_id}`, { isTaken: true });
+    table.stop('Another engine opened the table', 'takeover');
+    this.takeover.reject(stoppedError('takeover', `${opened_by} has opened table ${table_id}`));
   }
 
   /** Cancel the turns that other processes have left open. */

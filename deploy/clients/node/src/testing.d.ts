@@ -8,7 +8,7 @@ export interface ServiceOptions {
 /**
  * Start a private broker, which serves one test at a time. The service's warnings go to standard error.
  *
- * @param options `command` is the path of `seatwarden`. `environment` holds environment variables for it.
+ * @param options `command` is the path of `seatwarden`. `environment` has environment variables for it.
  */
 export function startSeatwarden(
   options?: ServiceOptions & { command?: string; environment?: Record<string, string> },

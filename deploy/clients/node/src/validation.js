@@ -107,7 +107,8 @@ const CALLS = {
   openTable: fields(table, { isNew: flag }),
   runTable: fields({ ...table, loop: callback }, { isNew: flag }),
   releaseTable: fields(table),
-  startTurn: fields({}, { onDeadline: callback, traceparent: z.string().regex(TRACEPARENT) }),
+  startTurn: fields({}, { step: id, isLegal: callback, onDeadline: callback, traceparent: z.string().regex(TRACEPARENT) })
+    .refine(({ step, isLegal }) => !step === !isLegal, 'pass step and isLegal together'),
   act: fields({ action: id }, { by: z.enum(['player', 'engine']), data: z.unknown(), card }),
   watch: fields({ player_id: id }, { maxBytesPerSecond }),
   limitFloods: fields({}, { maxBytesPerSecond }),
@@ -138,6 +139,10 @@ export function checkCall(name, named, options = {}) {
   return check(name, { ...options, ...named }, CALLS[name]);
 }
 
+export function isId(value) {
+  return id.safeParse(value).success;
+}
+
 /** Return a collection of table ids as a Set. */
 export function checkTableIds(name, value) {
   if (!Array.isArray(value) && !types.isSet(value)) {
@@ -145,7 +150,7 @@ export function checkTableIds(name, value) {
   }
   for (const item of value) {
     // A number or a database row would match no table, so a paused table would keep running.
-    if (!id.safeParse(item).success) refuse(name, `expected table ids, which are strings, not ${inspect(item)}`);
+    if (!isId(item)) refuse(name, `expected table ids, which are strings, not ${inspect(item)}`);
   }
   return new Set(value);
 }

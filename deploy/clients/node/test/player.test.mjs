@@ -81,18 +81,18 @@ async function start(t, webSockets = 'work') {
 describe("the guide's player", { timeout: 110_000 }, () => {
   test("sends each table's last click once after each login", async (t) => {
     const { io, socket, act, takeClicks, showTurn, drop } = await start(t);
-    act('u1', 'call', 't1');
-    assert.deepEqual(await takeClicks(), ['u1 call']);
+    act('t1', 'u1', 'call');
+    assert.deepEqual(await takeClicks(), ['t1 u1 call']);
     await drop();
-    act('u2', 'fold', 't2');
-    act('u2', 'call', 't2');
+    act('t2', 'u2', 'fold');
+    act('t2', 'u2', 'call');
     for (let login = 0; login < 2; login++) {
       await once(socket, 'connect');
       io.emit('ping');
       await once(socket, 'ping');
       assert.deepEqual(await takeClicks(), []);
       await showTurn();
-      assert.deepEqual(await takeClicks(), ['u1 call', 'u2 call']);
+      assert.deepEqual(await takeClicks(), ['t1 u1 call', 't2 u2 call']);
       await showTurn(); // As after an illegal action, which must not cause a loop.
       assert.deepEqual(await takeClicks(), []);
       await drop();
@@ -112,36 +112,36 @@ describe("the guide's player", { timeout: 110_000 }, () => {
 
   test('can replace a click made on a phone that has just woken', async (t) => {
     const { socket, act, actOnWaking, takeClicks, showTurn } = await start(t);
-    await actOnWaking('u1', 'fold', 't1');
-    act('u1', 'call', 't1');
+    await actOnWaking('t1', 'u1', 'fold');
+    act('t1', 'u1', 'call');
     await once(socket, 'connect');
     await showTurn();
-    assert.deepEqual(await takeClicks(), ['u1 call']);
+    assert.deepEqual(await takeClicks(), ['t1 u1 call']);
   });
 
   test('repeats only the latest clicks after hours of fast-fold', async (t) => {
     const { socket, act, takeClicks, showTurn, drop } = await start(t);
     await drop();
     for (let hand = 0; hand < 960; hand++) {
-      if (hand % 40 === 0) act(`regular-${hand}`, 'call', 'regular');
-      act(`u${hand}`, 'fold', `t${hand}`);
+      if (hand % 40 === 0) act('regular', `regular-${hand}`, 'call');
+      act(`t${hand}`, `u${hand}`, 'fold');
     }
     await once(socket, 'connect');
     await showTurn();
     const clicks = await takeClicks();
     assert.equal(clicks.length, 50);
-    assert.ok(clicks.includes('regular-920 call'));
-    assert.ok(clicks.includes('u959 fold'));
+    assert.ok(clicks.includes('regular regular-920 call'));
+    assert.ok(clicks.includes('t959 u959 fold'));
   });
 
   const endings = {
     async 'a logout without a connection'({ drop, act, disconnect }) {
       await drop();
-      act('u2', 'call', 't2');
+      act('t2', 'u2', 'call');
       disconnect();
     },
     async 'a logout on a phone that has just woken'({ actOnWaking, disconnect }) {
-      await actOnWaking('u2', 'call', 't2');
+      await actOnWaking('t2', 'u2', 'call');
       disconnect();
     },
     async 'a refused one'({ io, socket, drop }) {
@@ -158,10 +158,10 @@ describe("the guide's player", { timeout: 110_000 }, () => {
   for (const [name, end] of Object.entries(endings)) {
     test(`leaves no click for the login after ${name}`, async (t) => {
       const app = await start(t);
-      app.act('u1', 'call', 't1');
-      assert.deepEqual(await app.takeClicks(), ['u1 call']);
+      app.act('t1', 'u1', 'call');
+      assert.deepEqual(await app.takeClicks(), ['t1 u1 call']);
       await end(app);
-      app.act('u3', 'call', 't3');
+      app.act('t3', 'u3', 'call');
       await once(app.socket.connect(), 'connect');
       await app.showTurn();
       assert.deepEqual(await app.takeClicks(), []);
@@ -172,10 +172,10 @@ describe("the guide's player", { timeout: 110_000 }, () => {
 describe("the guide's player reconnects", { timeout: 300_000 }, () => {
   async function assertClickSurvives({ socket, act, drop, showTurn, takeClicks }) {
     await drop();
-    act('u1', 'call', 't1');
+    act('t1', 'u1', 'call');
     await once(socket, 'connect');
     await showTurn();
-    assert.deepEqual(await takeClicks(), ['u1 call']);
+    assert.deepEqual(await takeClicks(), ['t1 u1 call']);
   }
 
   test('without polling, once a WebSocket has worked', async (t) => {

@@ -78,11 +78,11 @@ function shareConnection(t, port) {
 describe('processes that share one URL', { concurrency: true, timeout: 110_000 }, () => {
   test('a connected player sees one countdown for each turn', async (t) => {
     const player = sit(t, serve(t).port, 'connected', 0);
-    const { turn_id, at } = await player.next('countdown');
+    const { step, at } = await player.next('countdown');
     const outcome = await player.next('action');
     assert.deepEqual([outcome.action, outcome.by], ['fold', 'decision']);
     assert.ok(outcome.at - at < TURN + BUFFER + GRACE);
-    assert.equal(player.countdowns.filter((it) => it.turn_id === turn_id).length, 1);
+    assert.equal(player.countdowns.filter((it) => it.step === step).length, 1);
   });
 
   test("a frozen copy of the guide's player gets the whole grace period", async (t) => {
@@ -104,12 +104,12 @@ describe('processes that share one URL', { concurrency: true, timeout: 110_000 }
     writeFileSync(`${PROJECT}/silent-player.mjs`, script);
     const player = spawn('node', ['silent-player.mjs', proxy.address().port], { cwd: PROJECT });
     t.after(() => player.kill());
-    const nextTurnId = async () => /turn_id: '(.*)'/.exec(await once(player.stdout, 'data'))?.[1];
-    const [interrupted] = await Promise.all([nextTurnId(), once(proxy, 'upgraded')]);
+    const nextStep = async () => /step: '(.*)'/.exec(await once(player.stdout, 'data'))?.[1];
+    const [interrupted] = await Promise.all([nextStep(), once(proxy, 'upgraded')]);
     assert.ok(interrupted);
     silence();
     await once(proxy, 'connection');
-    assert.equal(await nextTurnId(), interrupted);
+    assert.equal(await nextStep(), interrupted);
   });
 
   test('a click on a silently dead socket counts in its own turn only', async (t) => {
@@ -118,20 +118,20 @@ describe('processes that share one URL', { concurrency: true, timeout: 110_000 }
     const { socket, act } = await openApp(t, proxy.address().port, 'clicking');
     const [[first]] = await Promise.all([once(socket, 'countdown'), once(proxy, 'upgraded')]);
     const opponent = sit(t, port, 'clicking', 1);
-    opponent.socket.on('countdown', ({ turn_id }) => opponent.socket.emit('act', turn_id, 'call'));
+    opponent.socket.on('countdown', ({ step }) => opponent.socket.emit('act', 'clicking', step, 'call'));
     const nextAction = async () => {
       const { seat, action, by } = await opponent.next('action');
       return [seat, action, by];
     };
     silence();
-    act(first.turn_id, 'call');
+    act('clicking', first.step, 'call');
     assert.deepEqual(await nextAction(), [0, 'call', 'player']);
     assert.deepEqual(await nextAction(), [1, 'call', 'player']);
 
     socket.io.engine.close();
     await once(socket.io, 'reconnect');
     const [later] = await once(socket, 'countdown');
-    act(later.turn_id, 'fold'); // After the repeated call.
+    act('clicking', later.step, 'fold'); // After the repeated call.
     assert.deepEqual(await nextAction(), [0, 'fold', 'player']);
   });
 
@@ -150,6 +150,13 @@ describe('processes that share one URL', { concurrency: true, timeout: 110_000 }
   });
 });
 
+test('a server whose table is taken exits with a failure', { timeout: 110_000 }, async (t) => {
+  const old = serve(t);
+  await sit(t, old.port, 'taken', 0).next('countdown');
+  sit(t, serve(t).port, 'taken', 0);
+  assert.deepEqual(await once(old.server, 'exit'), [1, null]);
+});
+
 // This runs alone, because it times its first countdown. On a slow machine, starting the players
 // above stalls every process for seconds.
 test('a player who comes back in the grace period sees its countdown and can act', { timeout: 110_000 }, async (t) => {
@@ -159,10 +166,10 @@ test('a player who comes back in the grace period sees its countdown and can act
   first.socket.io.engine.close();
   await sleep((TURN + BUFFER + 1) * 1000);
   const player = sit(t, port, 'returning', 0);
-  const { turn_id } = await player.next('countdown');
+  const { step } = await player.next('countdown');
   const added = player.countdowns[0].ends - first.countdowns[0].ends;
   assert.ok(Math.abs(added - BUFFER - GRACE) < 3, `${added} s were added`);
-  player.socket.emit('act', turn_id, 'call');
+  player.socket.emit('act', 'returning', step, 'call');
   const { action, by } = await player.next('action');
   assert.deepEqual([action, by], ['call', 'player']);
 });

@@ -39,9 +39,12 @@ for (const isInTurn of [true, false]) {
       await once(signal, 'abort');
     });
     const oldTurn = await started.promise;
+    const serving = assert.rejects(old.runUntil(deferred().promise), { code: 'closed', reason: 'takeover' });
     await next.openTable(table_id);
     const turn = startTurn(next);
-    await assert.rejects(run.wait(), { code: 'closed', message: /Another engine/ });
+    await serving;
+    await next.runUntil(sleep(1));
+    await assert.rejects(run.wait(), { code: 'closed', reason: 'takeover' });
     await assert.rejects(old.publish('table.closed', { table_id }), { code: 'closed', message: /Another engine/ });
     await old.query(table_id);
     const { seats } = await next.query(table_id);

@@ -29,7 +29,7 @@ async function start(t, options) {
   engine._connected = async () => ({ send() {} });
   engine._probe = async () => {};
   t.after(async () => {
-    await engine.close();
+    await engine.close().catch((error) => assert.ok(t.hasUnsavedAction, error));
     delete engine._connected;
   });
   return { engine, errors, warnings };
@@ -118,7 +118,7 @@ for (const [name, stop] of Object.entries(STOPS)) {
     const { engine, errors } = await start(t);
     let stopped;
     const run = engine.runTable('t1', () => void (stopped = stop(engine)), NEW);
-    await run.wait();
+    await Promise.allSettled([run.wait()]);
     await stopped;
     assert.deepEqual(errors, []);
   });
@@ -137,10 +137,146 @@ for (const [name, stop] of Object.entries(STOPS)) {
     await game.click('t2');
     const stopped = stop(engine);
     setTimeout(game.database.resolve, 50);
-    await Promise.all([run.wait(), stopped]);
+    await Promise.all([run.wait().catch(() => {}), stopped]);
     assert.equal(warnings.filter((line) => line.includes('table t1 is stopping')).length, 1);
   });
 }
+
+for (const [name, reason] of [['close', 'close'], ['releaseTable', 'release']]) {
+  test(`the handle rejects if ${name} has stopped the game`, async (t) => {
+    const { engine } = await start(t);
+    const game = newGame(engine);
+    const run = engine.runTable('t1', game.play, NEW);
+    await until(() => game.turns.size);
+    await STOPS[name](engine);
+    await assert.rejects(run.wait(), { code: 'closed', reason });
+  });
+
+  test(`the handle of a game that has ended resolves after ${name}`, async (t) => {
+    const { engine } = await start(t);
+    const finished = engine.runTable('t1', () => {}, NEW);
+    await finished.wait();
+    const closed = engine.runTable('t2', (_, signal) => once(signal, 'abort'), NEW);
+    engine.publish('table.closed', { table_id: 't2' });
+    await STOPS[name](engine);
+    await Promise.all([finished.wait(), closed.wait()]);
+  });
+}
+
+for (const [name, stop] of Object.entries(STOPS)) {
+  for (const when of ['before', 'during']) {
+    test(`${name} rejects if a save has failed ${when} it`, async (t) => {
+      const { engine } = await start(t);
+      t.hasUnsavedAction = true;
+      const game = newGame(engine);
+      const run = engine.runTable('t1', game.play, NEW);
+      await game.click();
+      game.database.reject(new RangeError());
+      if (when === 'before') await assert.rejects(run.wait(), RangeError);
+      await assert.rejects(stop(engine), { code: 'unsaved', message: /at table t1 .*call.*p1/ });
+      await assert.rejects(engine.close(), { code: 'unsaved' });
+    });
+  }
+
+  test(`${name} succeeds once the failed table has been opened again`, async (t) => {
+    const { engine } = await start(t);
+    const game = newGame(engine);
+    const run = engine.runTable('t1', game.play, NEW);
+    await game.click();
+    game.database.reject(new RangeError());
+    await assert.rejects(run.wait(), RangeError);
+    await engine.runTable('t1', () => {}, NEW).wait();
+    await stop(engine);
+  });
+}
+
+const RETRIED_CALLS = {
+  runTable: (engine) => engine.runTable('t1', () => {}).wait(),
+  startTurn: (engine) => startTurn(engine, 't1').outcome,
+  openTable: (engine) => engine.openTable('t1'),
+  refreshPauses: (engine) => engine.refreshPauses(),
+  releaseTable: (engine) => engine.releaseTable('t1'),
+};
+for (const [name, call] of Object.entries(RETRIED_CALLS)) {
+  test(`a program that repeats ${name} after each error lets the engine close`, async (t) => {
+    const { engine } = await start(t, { findPaused: () => [] });
+    const game = newGame(engine);
+    engine.runTable('t2', game.play, NEW);
+    await game.click('t2');
+    let hasClosed = false;
+    engine.close().then(() => (hasClosed = true));
+    setTimeout(game.database.resolve, 20);
+    for (let attempt = 0; !hasClosed; attempt++) {
+      assert.ok(attempt < 2000);
+      await assert.rejects(async () => call(engine), { code: 'closed' });
+    }
+    assert.deepEqual(game.saved, ['call']);
+  });
+}
+
+test('a repeated attempt to open a table keeps its date', async (t) => {
+  const results = [null, null, []];
+  const { engine } = await start(t, { findPaused: () => results.shift() });
+  const queue = t.mock.method(engine, '_queue');
+  const before = Date.now();
+  const run = engine.runTable('t1', () => {}, NEW);
+  const after = Date.now();
+  await run.wait();
+  const [, { opened_us }] = queue.mock.calls[0].arguments;
+  const date = Math.floor(opened_us / 1000);
+  assert.ok(before <= date && date <= after);
+});
+
+const STEP = { step: 'h1.0', isLegal: (action, data) => action === 'call' || data.size >= 200 };
+
+test('a click that arrives before its turn counts once, and only at its own step', async (t) => {
+  const { engine } = await start(t);
+  const play = (fields, options) => engine.startTurn({ ...TURN, table_id: 't1', turn_id: crypto.randomUUID(), ...fields }, options);
+  await engine.openTable('t1', NEW);
+  await engine.openTable('t2', NEW);
+  engine.click('t1', 'p1', 'h0.5', 'call');
+  engine.click('t1', 'p1', 'h1.0', 'raise', { data: { size: 1 } });
+  assert.equal(engine.click('t1', 'p1', 'h1.0', 'raise', { data: { size: 300 } }), false);
+  engine.click('t1', 'p1', 'h1.0', 'call');
+  assert.ok(play({ table_id: 't2' }, STEP).cancel());
+  assert.ok(play({ player_id: 'p2' }, STEP).cancel());
+  assert.deepEqual(await play({}, STEP).outcome, { by: 'player', action: 'raise', data: { size: 300 } });
+
+  const next = play({}, { ...STEP, step: 'h1.1' });
+  assert.equal(next.step, 'h1.1');
+  assert.deepEqual(['h1.0', 'h1.1', 'h1.1'].map((step) => engine.click('t1', 'p1', step, 'call')), [false, true, false]);
+});
+
+test("nothing that a player sends makes a click throw, or count as another card's", async (t) => {
+  const { engine, errors } = await start(t);
+  const discard = { ...TURN, kind: 'discard', cards: ['As', 'Kd'], table_id: 't1', turn_id: 'u1' };
+  assert.throws(() => engine.startTurn(discard, { step: 'h1.0' }), { code: 'invalid' });
+  engine.startTurn({ ...TURN, table_id: 't2', turn_id: 'u1' }, { step: 'h1.0', isLegal: async () => false });
+  assert.equal(engine.click('t2', 'p1', 'h1.0', 'call'), false);
+  const turn = engine.startTurn(discard, STEP);
+  for (const junk of [undefined, null, 5, {}, '', 'x'.repeat(5000)]) {
+    assert.equal(engine.click(junk, 'p1', 'h1.0', 'call', { card: 'As' }), false);
+    assert.equal(engine.click('t1', 'p1', junk, 'call', { card: 'As' }), false);
+    assert.equal(engine.click('t1', 'p1', 'h1.0', junk, { card: 'As' }), false);
+    assert.equal(engine.click('t1', 'p1', 'h1.0', 'call', { card: junk }), false);
+  }
+  assert.equal(engine.click('t1', 'p1', 'h1.0', 'raise', { card: 'As' }), false);
+  assert.match(errors.join(), /isLegal failed/);
+  assert.ok(engine.click('t1', 'p1', 'h1.0', 'call', { card: 'Kd' }));
+  assert.equal((await turn.outcome).card, 'Kd');
+});
+
+test('secondsLeft follows the deadline', async (t) => {
+  const { engine } = await start(t);
+  const turn = startTurn(engine, 't1');
+  assert.ok(turn.secondsLeft > 500 && turn.secondsLeft <= 600);
+  engine.publish('table.paused', { table_id: 't1' });
+  assert.equal(turn.secondsLeft, null);
+  const short = engine.startTurn({ ...TURN, table_id: 't2', turn_id: 'u1', turn_seconds: 0.001 });
+  short.cancel();
+  await sleep(10);
+  assert.equal(short.secondsLeft, 0);
+});
 
 test('a close that gives a loop up fails, and so does every other wait', async (t) => {
   const warnings = [];
@@ -156,7 +292,7 @@ test('a close that gives a loop up fails, and so does every other wait', async (
   t.mock.timers.tick(30_000);
   t.mock.timers.reset();
   const message = new RegExp(`turn ${game.turns.get('t1').event.turn_id} at table t1 .*call.*p1`);
-  for (const wait of waits) await assert.rejects(wait, { code: 'unsaved', message });
+  await Promise.all(waits.map((wait) => assert.rejects(wait, { code: 'unsaved', message })));
   const { outcomes } = await engine.close().catch((error) => error);
   assert.deepEqual(outcomes.map(({ outcome }) => outcome.action), ['call']);
   assert.ok(warnings.some((line) => line.includes('drop that await')));

@@ -15,11 +15,12 @@ new Server().on('connection', (socket) => gateway.watch('p', socket));
 new Engine(amqpUrl, { findPaused: async (tableIds) => new Set(tableIds) });
 await engine.openTable('t1', { isNew: true });
 engine.runTable('t2', async (tableId, signal) => signal.aborted || tableId.length, { isNew: true });
-await engine.refreshPauses(['t1']);
+engine.click('t1', 'p', 'h.0', 'raise', { data: 300 });
+await engine.runUntil(engine.refreshPauses(['t1']));
 await engine.releaseTable('t1');
 const outcome = await engine.startTurn(
   { ...turn, kind: 'draw', format: 'cash', turn_seconds: 1 },
-  { onDeadline: (deadline) => deadline?.getTime() },
+  { step: 'h.0', isLegal: (action) => action === 'draw', onDeadline: (deadline) => deadline?.getTime() },
 ).outcome;
 if (outcome.by === 'decision') console.log(outcome.decision.rule);
 

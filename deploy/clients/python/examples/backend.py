@@ -1,8 +1,9 @@
 """A threaded poker server with no timer of its own. Usage: python backend.py AMQP_URL PORT.
 
 The game is heads-up: each seat in turn may call or fold, and there is no showdown. A player
-connects over TCP and sends the line `TABLE SEAT`, then `TURN_ID call` or `TURN_ID fold`, and `pong`
-after each `ping`. An empty seat always calls. A real server would authenticate the player.
+connects over TCP and sends the line `TABLE SEAT`, then `TABLE STEP call` or `TABLE STEP fold`, and
+`pong` after each `ping`. An empty seat always calls. A real server would authenticate the player,
+and store its hands.
 """
 
 import os
@@ -17,14 +18,15 @@ from threading import Event, Lock, RLock, Thread
 from typing import TextIO
 from uuid import uuid4
 
-from seatwarden_client import BettingTurn, ClientClosedError, HandEnded, UnsavedActionsError, sync
+from seatwarden_client import BettingTurn, ClientClosedError, ClientError, HandEnded, sync
 
 TURN_SECONDS = float(os.environ.get("TURN_SECONDS", "6"))
 BIG_BLIND = 100
 MAX_LINE_LENGTH = 4096
 MAX_LINES_PER_SECOND = 100
 MAX_QUEUED_LINES = 1000
-STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT)
+
+stopping = Event()
 
 
 class Outbox:
@@ -77,8 +79,7 @@ class Table:
         self.outboxes: set[Outbox] = set()  # A player may have several sockets.
         self.turn: sync.Turn | None = None
         self.dealing = Lock()
-        # Held while sending, so that a returning player gets the current turn before any newer
-        # line.
+        # Taken while sending, so that a returning player gets the turn before any newer line.
         self.showing = RLock()
 
     def sit(self, seat: int, outbox: Outbox) -> None:
@@ -87,8 +88,8 @@ class Table:
             self.seats.add(seat)
             self.outboxes.add(outbox)
             if turn := self.turn:  # A returning player may have missed the turn and its deadline.
-                outbox.send(f"turn {turn.event.turn_id} {turn.event.seat}")
-                outbox.send(f"deadline {turn.deadline}")
+                outbox.send(f"turn {turn.step} {turn.event.seat}")
+                outbox.send(f"seconds {turn.seconds_left}")
         if self.dealing.acquire(blocking=False):
             self.engine.run_table(self.id, self.run)
 
@@ -98,10 +99,10 @@ class Table:
             self.outboxes.discard(outbox)
         outbox.close()
 
-    def run(self, _table_id: str, stopping: Event) -> None:
+    def run(self, _table_id: str, table_stopping: Event) -> None:
         """Play hands until the server stops."""
         button = 0
-        while not stopping.is_set():
+        while not table_stopping.is_set():
             self.play_hand(button)
             button += 1
 
@@ -125,17 +126,29 @@ class Table:
         to_call = BIG_BLIND - whole_hand_bets[position]  # This game has no raises or antes.
         event = BettingTurn(
             table_id=self.id, seat=seat, player_id=f"{self.id}-{seat}", format="cash",
-            hand_id=hand_id, turn_id=uuid4().hex, turn_seconds=TURN_SECONDS, big_blind=BIG_BLIND,
-            to_call=to_call, contributed=whole_hand_bets[position], pots=[sum(whole_hand_bets)],
+            hand_id=hand_id, turn_id=uuid4().hex, street="preflop", turn_seconds=TURN_SECONDS,
+            big_blind=BIG_BLIND, to_call=to_call,
+            contributed=whole_hand_bets[position], pots=[sum(whole_hand_bets)],
         )  # fmt: skip
         with self.showing:
-            turn = self.engine.start_turn(event, on_deadline=lambda at: self.show("deadline", at))
+            turn = self.engine.start_turn(
+                event,
+                step=f"{hand_id}.{position}",  # The hand, and how many actions it has had.
+                is_legal=lambda action, _data: action in ("call", "fold"),
+                on_deadline=self.show_countdown,
+            )
             self.turn = turn
-            self.show("turn", event.turn_id, seat)
+            self.show("turn", turn.step, seat)
         outcome = turn.wait()
         self.turn = None
-        self.show("end", event.turn_id, outcome.action, outcome.by)
+        self.show("end", turn.step, outcome.action, outcome.by)
         return outcome.action
+
+    def show_countdown(self, _deadline: object) -> None:
+        """Send the seconds that are left, because the clock on a player's device may be wrong."""
+        with self.showing:
+            if turn := self.turn:
+                self.show("seconds", turn.seconds_left)
 
     def show(self, *words: object) -> None:
         """Send a line to the table's players."""
@@ -144,18 +157,9 @@ class Table:
             for outbox in self.outboxes:
                 outbox.send(line)
 
-    def act(self, seat: int, line: str) -> None:
-        """Pass on an action, unless it was meant for an earlier turn."""
-        turn_id, _, action = line.partition(" ")
-        turn = self.turn
-        if turn is None or turn.event.turn_id != turn_id:
-            return
-        if turn.event.seat == seat and action in ("call", "fold"):
-            turn.act(action)
-
 
 def serve(url: str, listener: socket.socket) -> None:
-    """Accept players for ever. In a pre-fork server, call this in each worker."""
+    """Serve players until `stopping` is set. In a pre-fork server, call this in each worker."""
     tables: dict[str, Table] = {}
 
     def handle(connection: socket.socket) -> None:
@@ -174,40 +178,38 @@ def serve(url: str, listener: socket.socket) -> None:
                 connection.sendall(b"error: send TABLE SEAT, such as: t1 0\n")
 
     def play(table: Table, seat: int, outbox: Outbox, lines: Iterable[str]) -> None:
-        with gateway.watch(f"{table.id}-{seat}", ping=lambda: outbox.send("ping")) as session:
+        player_id = f"{table.id}-{seat}"
+        with gateway.watch(player_id, ping=lambda: outbox.send("ping")) as session:
             session.join(table.id, seat)
             # Start the game only after `join`, so that the player counts as connected in the first
             # turn.
             table.sit(seat, outbox)
             for line in lines:
-                if line == "pong":
-                    session.pong()
-                else:
-                    table.act(seat, line)
+                match line.split():
+                    case ["pong"]:
+                        session.pong()
+                    case [table.id, step, action]:
+                        engine.click(table.id, player_id, step, action)
+
+    def accept() -> None:
+        while True:
+            connection, _ = listener.accept()
+            Thread(target=handle, args=[connection], daemon=True).start()
 
     # The engine is listed last, so that it closes first.
     with sync.Gateway(url) as gateway, sync.Engine(url) as engine:
         # One write, newline included, so that the lines of forked workers cannot interleave.
         sys.stdout.write(f"{engine.source} is listening on port {listener.getsockname()[1]}\n")
         sys.stdout.flush()
-        while True:
-            connection, _ = listener.accept()
-            Thread(target=handle, args=[connection], daemon=True).start()
-
-
-def interrupt(*_: object) -> None:
-    """End the `with` block in `serve`. A second signal must not cut the engine's wait short."""
-    for number in STOP_SIGNALS:
-        signal.signal(number, signal.SIG_IGN)
-    raise KeyboardInterrupt
+        Thread(target=accept, daemon=True).start()
+        engine.run_until(stopping)  # This raises if another engine takes a table.
 
 
 if __name__ == "__main__":
-    for number in STOP_SIGNALS:
-        signal.signal(number, interrupt)
+    for number in (signal.SIGTERM, signal.SIGINT):
+        signal.signal(number, lambda *_: stopping.set())
     address = ("127.0.0.1", int(sys.argv[2]))
     try:
-        with suppress(KeyboardInterrupt):
-            serve(sys.argv[1], socket.create_server(address))
-    except UnsavedActionsError as error:
+        serve(sys.argv[1], socket.create_server(address))
+    except ClientError as error:
         sys.exit(str(error))

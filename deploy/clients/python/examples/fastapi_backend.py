@@ -1,7 +1,11 @@
 """An engine and a gateway in a FastAPI server. Usage: python fastapi_backend.py AMQP_URL PORT.
 
-A player opens a WebSocket to `/TABLE/SEAT`, then sends `TURN_ID call` or `TURN_ID fold`, and
-`pong` after each `ping`. Two seats take turns. A real server would authenticate the player.
+A player opens a WebSocket to `/TABLE/SEAT`, then sends `TABLE STEP call` or `TABLE STEP fold`, and
+`pong` after each `ping`. Two seats take turns. A real server would authenticate the player, and
+store its hands.
+
+Do not start this file with the `uvicorn` command, which would use neither `Server` nor the flood
+limit.
 """
 
 import asyncio
@@ -19,6 +23,7 @@ from fastapi import FastAPI, Path, WebSocket, WebSocketDisconnect
 from seatwarden_client import (
     BettingTurn,
     ClientClosedError,
+    ClientError,
     Engine,
     Gateway,
     HandEnded,
@@ -60,12 +65,13 @@ async def play(
     table_id: Annotated[str, Path(pattern=r"^\w{1,64}$")],
     seat: Annotated[int, Path(ge=0, le=1)],
 ) -> None:
-    """Report a player's connection, and pass on their actions."""
+    """Report a player's connection, and pass on their clicks."""
+    player_id = f"{table_id}-{seat}"
     await socket.accept()
     with (
         suppress(ClientClosedError),  # The server is stopping.
         # ASGI gives no access to WebSocket pings, so the ping is a message.
-        gateway.watch(f"{table_id}-{seat}", lambda: send(socket, "ping")) as session,
+        gateway.watch(player_id, lambda: send(socket, "ping")) as session,
     ):
         session.join(table_id, seat)
         if table_id not in sockets:
@@ -75,25 +81,16 @@ async def play(
         try:
             # A returning player may have missed the turn and its deadline.
             if turn := turns.get(table_id):
-                await send(socket, "turn", turn.event.turn_id, turn.event.seat)
-                await send(socket, "deadline", turn.deadline)
+                await send(socket, "turn", turn.step, turn.event.seat)
+                await send(socket, "seconds", turn.seconds_left)
             async for text in socket.iter_text():
-                if text == "pong":
-                    session.pong()
-                else:
-                    act(table_id, seat, text)
+                match text.split():
+                    case ["pong"]:
+                        session.pong()
+                    case [clicked_table, step, action] if clicked_table == table_id:
+                        engine.click(table_id, player_id, step, action)
         finally:
             sockets[table_id].discard(socket)
-
-
-def act(table_id: str, seat: int, text: str) -> None:
-    """Pass on an action, unless it was meant for an earlier turn."""
-    turn_id, _, action = text.partition(" ")
-    turn = turns.get(table_id)
-    if turn is None or turn.event.turn_id != turn_id:
-        return
-    if turn.event.seat == seat and action in ("call", "fold"):
-        turn.act(action)
 
 
 async def deal(table_id: str, _stopping: asyncio.Event) -> None:
@@ -102,12 +99,17 @@ async def deal(table_id: str, _stopping: asyncio.Event) -> None:
         event = BettingTurn(
             table_id=table_id, seat=seat, player_id=f"{table_id}-{seat}", format="cash",
             hand_id=uuid4().hex, turn_id=uuid4().hex, turn_seconds=TURN_SECONDS,
-            to_call=50, big_blind=100,
+            street="preflop", to_call=50, big_blind=100,
             contributed=50, pots=[150],  # In the whole hand, not only on this street.
         )  # fmt: skip
-        turn = engine.start_turn(event, on_deadline=lambda at: show(table_id, "deadline", at))
+        turn = engine.start_turn(
+            event,
+            step=f"{event.hand_id}.0",  # The hand, and how many actions it has had.
+            is_legal=lambda action, _data: action in ("call", "fold"),
+            on_deadline=lambda _: show(table_id, "seconds", turns[table_id].seconds_left),
+        )
         turns[table_id] = turn
-        await show(table_id, "turn", event.turn_id, seat)
+        await show(table_id, "turn", turn.step, seat)
         outcome = await turn
         del turns[table_id]
         await show(table_id, "end", outcome.action, outcome.by)
@@ -130,25 +132,38 @@ async def send(socket: WebSocket, *words: object) -> None:
 
 
 class Server(uvicorn.Server):
-    """Closes the clients before the sockets, so that players stay connected during a slow save."""
+    """Closes the clients as soon as a signal arrives, and only then the sockets.
+
+    The lifespan would be too late. Uvicorn ends it only after it has closed the sockets and waited
+    for every HTTP request, and Hypercorn 0.18 only after the last WebSocket has closed. The engine
+    would keep dealing to players who cannot return.
+    """
+
+    failure: ClientError | None = None
 
     async def main_loop(self) -> None:
-        """Serve until a signal arrives, and then close the engine and the gateway."""
-        await super().main_loop()
-        with suppress(UnsavedActionsError):
-            await engine.close()
+        """Serve until a signal arrives, or another engine takes a table."""
+        try:
+            try:
+                await engine.run_until(super().main_loop())
+            finally:
+                await engine.close()
+        except ClientError as error:
+            self.failure = error
         await gateway.close()
 
     async def shutdown(self, sockets: list[Any] | None = None) -> None:
-        """Close the sockets, and then fail if the engine has given up a table's loop."""
+        """Close the sockets, and then report a failure."""
         await super().shutdown(sockets)
-        await engine.close()  # Each call raises the same error.
+        if self.failure:
+            sys.exit(str(self.failure))
 
 
 if __name__ == "__main__":
-    config = uvicorn.Config(app, port=int(sys.argv[2]), ws=LimitedProtocol, ws_max_size=4096)
-    try:
-        with suppress(KeyboardInterrupt):
-            Server(config).run()
-    except UnsavedActionsError as error:
-        sys.exit(str(error))
+    config = uvicorn.Config(
+        app, port=int(sys.argv[2]), ws=LimitedProtocol, ws_max_size=4096,
+        # The flood limit counts bytes on the wire, and would miss a compressed flood.
+        ws_per_message_deflate=False,
+    )  # fmt: skip
+    with suppress(KeyboardInterrupt):
+        Server(config).run()

@@ -9,6 +9,7 @@ from seatwarden_client.errors import (
     BufferFullError,
     ClientClosedError,
     ClientError,
+    TableStoppedError,
     UnavailableError,
     UnsavedActionsError,
 )
@@ -71,6 +72,7 @@ __all__ = [
     "TableResumed",
     "TableRun",
     "TableState",
+    "TableStoppedError",
     "TableTaken",
     "Turn",
     "TurnExtended",

@@ -13,7 +13,7 @@ from seatwarden_client import events
 from seatwarden_client._clock import monotonic
 
 SAMPLE_SIZE = 1000
-"""The most players that the sample holds. A player counts once for each hand.
+"""The most players in the sample. A player counts once for each hand.
 
 A full sample ignores further players. If it evicted its oldest player instead, an engine with 2,000
 busy tables would forget every player before their next turn.

@@ -19,7 +19,7 @@ For example, a turn has 20 seconds and a time bank of 10. The player disconnects
     55  the decision arrives
 
 The message that shortens the countdown is 4 seconds late, so the player gets their 10 seconds from
-its arrival, and the decision is held until 59 s. If no decision had come, the service would have
+its arrival, and the decision waits until 59 s. If no decision had come, the service would have
 been overdue at 60.5 s, and no countdown would be shown.
 
 Times are in seconds on the monotonic clock.

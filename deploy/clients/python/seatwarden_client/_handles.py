@@ -9,16 +9,11 @@ from seatwarden_client import events
 from seatwarden_client._clock import utc_now
 from seatwarden_client._open_turn import OpenTurn
 from seatwarden_client._outcome import CANCELLED, Outcome
+from seatwarden_client._tasks import fails_slowly
 from seatwarden_client._turns import OpenTurns
 from seatwarden_client._work import Call, TableLoop
 from seatwarden_client.errors import ClientError
 lazy from seatwarden_client.engine import Engine  # That module imports this one.
-
-SKIPPED_TURN_SECONDS = 0.01
-"""How long a turn that was never started takes to fail.
-
-A loop may catch that error and deal again. If it failed at once, no other table could ever save.
-"""
 
 
 class Turn:
@@ -31,10 +26,12 @@ class Turn:
 
     Attributes:
         event: The event that started the turn.
+        step: The `step` that you passed to `Engine.start_turn`, or `None`.
     """
 
     def __init__(self, engine: Engine, turns: OpenTurns, state: OpenTurn) -> None:
         self.event: events.TurnStarted = state.event
+        self.step: str | None = state.step.name if state.step else None
         self._engine = engine
         self._turns = turns
         self._state = state
@@ -184,15 +181,16 @@ class Turn:
 class SkippedTurn(Turn):
     """A turn that was never started, because its table is stopping."""
 
+    @fails_slowly
     async def wait(self) -> Outcome:
-        await asyncio.sleep(SKIPPED_TURN_SECONDS)
         return await super().wait()
 
 
 class TableClosing(asyncio.Task[str]):
     """The future of a `TableClosed`. Only `await` shows for certain which task is waiting for it.
 
-    That task then waits by itself, so that two loops can close each other's tables.
+    That task then waits by itself. If a loop publishes the event, and another task awaits the
+    future, that task must wait for the loop too.
     """
 
     wait_in_caller: Callable[[], Awaitable[str]]
@@ -216,22 +214,23 @@ class TableRun:
     @property
     def error(self) -> BaseException | None:
         """What `wait` raises, once `has_ended` is true."""
-        return self._loop.error
+        return self._loop.error or self._loop.interruption
 
+    @fails_slowly
     async def wait(self) -> None:
         """Wait until the loop has ended, and the table has no calls of `on_outcome` left.
 
         This does not stop the table, and never waits for RabbitMQ. Wait before you pay the players
         out, and before you reuse the table's id. Cancelling the wait changes nothing.
 
-        It also returns when `close` or `release_table` has stopped the loop in the middle of a
-        game. So pay out only a table that your own code has ended.
+        It returns only if the game has ended: the loop has returned by itself, or you have
+        published `TableClosed`.
 
         Raises:
             Exception: Whatever the loop or a call of `on_outcome` has raised, except the
                 `ClientClosedError` with which a stop ends the loop.
-            ClientClosedError: If another engine has opened the table, or if this engine was already
-                closing and so did not run it.
+            TableStoppedError: If `close`, `release_table` or another engine has stopped the table
+                first. The next engine continues that game, so do not pay it out.
             UnsavedActionsError: If the engine has closed without waiting for the table's end.
             ClientError: If it is called by this loop or by the table's `on_outcome`, or from
                 outside the client's event loop.

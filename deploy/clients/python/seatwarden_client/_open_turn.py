@@ -2,22 +2,22 @@
 
 The service's messages may be late or out of order, and the service may have sent them before it
 received the engine's latest pause or extension. So a decision is not applied when it arrives, but
-*held* until the turn expires. A turn starts in the phase `AWAITING_DECISION`:
+only when the turn expires. A turn starts in the phase `AWAITING_DECISION`:
 
     phase              event                               next phase
     -----------------  ----------------------------------  ------------------
     AWAITING_DECISION  a message is overdue                same, with a query
     AWAITING_DECISION  the turn is uncovered or refused    AWAITING_FALLBACK
-    AWAITING_*         a decision arrives                  HOLDING_DECISION
+    AWAITING_*         a decision arrives                  DECIDED
     AWAITING_DECISION  it expires despite a last query     ENDED, by fallback
     AWAITING_FALLBACK  it expires                          ENDED, by fallback
-    HOLDING_DECISION   it expires                          ENDED, by decision
+    DECIDED            it expires                          ENDED, by decision
     any but ENDED      an action or a cancellation         ENDED
 
 A pause is not a phase: it stops the turn's clock in any phase. In shadow mode, only the last row
 applies.
 
-When a turn *expires* depends on its phase. A turn that holds a decision expires when the player's
+When a turn *expires* depends on its phase. A decided turn expires when the player's
 countdown ends. Any other turn expires at its *fallback deadline*, which is the latest of:
 
 - the end of the turn timer and the time bank, plus the policy's *allowance*. The allowance is the
@@ -57,6 +57,7 @@ from enum import Enum, auto
 from typing import NamedTuple
 
 from seatwarden_client import events, outputs
+from seatwarden_client._clicks import Step
 from seatwarden_client._clock import monotonic, utc_now
 from seatwarden_client._countdown import JITTER_SECONDS, NOTICE_SECONDS, Countdown
 from seatwarden_client._lag import LoopLag
@@ -66,7 +67,7 @@ from seatwarden_client._tasks import reraise_cancellation
 from seatwarden_client.errors import ClientError
 
 MAX_DECISION_WAIT_SECONDS = 15
-"""The most time, in total, for which stalls may keep open a turn that holds a decision."""
+"""The most time, in total, for which stalls may keep a decided turn open."""
 MAX_FALLBACK_WAIT_SECONDS = 60
 """The most time, in total, for which stalls may keep open a turn that is due to fall back.
 
@@ -85,11 +86,11 @@ class Phase(Enum):
 
     AWAITING_DECISION = auto()
     AWAITING_FALLBACK = auto()
-    HOLDING_DECISION = auto()
+    DECIDED = auto()
     ENDED = auto()
 
 
-class Held(NamedTuple):
+class ReceivedDecision(NamedTuple):
     """A decision, and whether it arrived while the countdown was running or paused."""
 
     decision: outputs.Decision
@@ -109,15 +110,17 @@ class OpenTurn:
     Attributes:
         start_id: The id of its `turn.started`, or None if the publisher dropped that event because
             too many events were unconfirmed.
+        step: What a click must name, if the backend uses clicks.
         countdown: The player's time.
         allowance: The most that the policy can add after the turn and the time bank.
         message_due: When the service should send its next message. Each query postpones it.
         postponements: The engine's resumes and extensions, in order.
-        held: The service's decision, from `HOLDING_DECISION` on.
+        received: The service's decision, from `DECIDED` on.
         fallback_reason: The reason that a fallback would give.
         is_plain_timer: Whether the turn is uncovered, and no failure of the service has affected
             it. Such a turn has no allowance, and the engine measures its time bank.
         announced_states: The states that the service has reported for the turn.
+        bank_figure_ms: The time bank used, if a `seat.changed` has reported it.
         on_change: Called after every change, to set the turn's timeout.
     """
 
@@ -134,8 +137,9 @@ class OpenTurn:
         """
         self.event = event
         self.start_id: str | None = None
+        self.step: Step | None = None
         self.phase = Phase.AWAITING_DECISION
-        self.held: Held | None = None
+        self.received: ReceivedDecision | None = None
         self.fallback_reason: Reason = "unavailable"
         self.outcome: asyncio.Future[Outcome] = asyncio.Future()
         self.bank_used_ms: asyncio.Future[int] = asyncio.Future()
@@ -155,6 +159,7 @@ class OpenTurn:
         self.allowance = allowance
         self.message_due = self.countdown.end
         self.announced_states: set[str] = set()
+        self.bank_figure_ms = 0
         self.is_plain_timer = False
         self._latest_act_by = -math.inf
         self._latest_seq = 0
@@ -175,7 +180,7 @@ class OpenTurn:
         """When to apply the decision or else to fall back, which is infinite during a pause."""
         if self.countdown.is_paused:
             return math.inf
-        if self.phase is Phase.HOLDING_DECISION:
+        if self.phase is Phase.DECIDED:
             return self.countdown.end
         allowed_until = self.countdown.bank_end
         if not self.is_plain_timer:
@@ -240,9 +245,9 @@ class OpenTurn:
         self.fallback_reason = "refused"
         self.allowance = allowance
 
-    def hold(self, decision: outputs.Decision) -> None:
+    def receive_decision(self, decision: outputs.Decision) -> None:
         """Keep a decision until the player's time has ended."""
-        self.phase = Phase.HOLDING_DECISION
+        self.phase = Phase.DECIDED
         if self.is_service_behind:
             # Let the countdown run to the end of the time bank. The decision may have overtaken the
             # `seat.changed` that announces the time bank. The countdown would then end with the
@@ -255,8 +260,8 @@ class OpenTurn:
 
         was_early = self.expires_at > monotonic() + JITTER_SECONDS
         if was_early:
-            log.info("holding the decision of turn %s until its deadline", decision.turn_id)
-        self.held = Held(decision, was_early)
+            log.info("the decision of turn %s waits until its deadline", decision.turn_id)
+        self.received = ReceivedDecision(decision, was_early)
 
     def end(self, result: Outcome | ClientError) -> None:
         """Give the backend the outcome, or an error."""
@@ -306,7 +311,7 @@ class OpenTurn:
     @property
     def wait_seconds_left(self) -> float:
         """How much longer the backend's stalls may keep the turn open."""
-        if self.phase is Phase.HOLDING_DECISION:
+        if self.phase is Phase.DECIDED:
             return MAX_DECISION_WAIT_SECONDS - self._seconds_waited
         return MAX_FALLBACK_WAIT_SECONDS - self._seconds_waited
 
@@ -346,13 +351,16 @@ class OpenTurn:
         If its trigger is a resume or an extension, the service has applied the oldest outstanding
         postponement of that kind, and all the postponements before that one.
         """
+        if change.time_bank_used_ms is not None:
+            self.bank_figure_ms = change.time_bank_used_ms
+
         unapplied = [each.event_name for each in self._unapplied_postponements()]
         if change.trigger in unapplied and change.seq >= self._latest_seq:
             self._postponements_applied += unapplied.index(change.trigger) + 1
 
         # Take the current time to be no earlier than the message's own time. If this host's clock
         # is behind the service's, the deadlines would otherwise seem further away than they are,
-        # and the decision would be held for that much longer.
+        # and the decision would wait for that much longer.
         now = max(change.time, utc_now())
         delay = (now - change.time).total_seconds()
         self._record_deadlines(change.to, change, now, delay)

@@ -9,7 +9,7 @@
     OPENING, OPEN      another engine has opened it              TAKEN
     STOPPING           its work has ended                        STOPPED
 
-A table begins as `STOPPED`, and the engine forgets it in that state once it holds nothing. An
+A table begins as `STOPPED`, and the engine forgets it in that state once it is empty. An
 engine without `find_paused` may start turns there too.
 
 `stop` is the one way to stop a table, and `wait` is the one way to wait for that. A table can be
@@ -27,12 +27,13 @@ from enum import Enum, auto
 
 from seatwarden_client import events
 from seatwarden_client._choices import CardChoices
+from seatwarden_client._clicks import EarlyClicks
 from seatwarden_client._clock import monotonic
 from seatwarden_client._open_turn import OpenTurn, to_monotonic
 from seatwarden_client._outcome import CANCELLED, Outcome, closing_event
 from seatwarden_client._publisher import Publisher
-from seatwarden_client._work import Call, Lane, TableLoop, Work
-from seatwarden_client.errors import ClientClosedError
+from seatwarden_client._work import Call, TableLoop, Work
+from seatwarden_client.errors import ClientClosedError, StopReason, TableStoppedError
 
 
 class State(Enum):
@@ -68,6 +69,7 @@ class Table:
         self.turns: dict[int, OpenTurn] = {}
         self.choices = CardChoices()
         self.chosen_at = -math.inf
+        self.clicks = EarlyClicks()
         self.paused_at: float | None = None
         self.is_pause_foreign = False
         self.pause_changes = 0
@@ -75,7 +77,7 @@ class Table:
         self.recovery: asyncio.Task[None] | None = None
         self.pause_check: asyncio.Task[None] | None = None
         self.work: list[Work] = []
-        self.call_lane = Lane()
+        self.call_lock = asyncio.Lock()
         self.has_skipped_turn = False
         self._publisher = publisher
         self._on_idle = on_idle
@@ -87,8 +89,8 @@ class Table:
 
     def forget_if_idle(self) -> None:
         """Let the engine forget the table, if that loses nothing."""
-        holds_anything = self.turns or self.choices or self.work or self.paused_at is not None
-        if self.state is State.STOPPED and not holds_anything:
+        has_anything = self.turns or self.choices or self.work or self.paused_at is not None
+        if self.state is State.STOPPED and not has_anything:
             self._on_idle(self)
 
     # -- Opening
@@ -191,9 +193,12 @@ class Table:
             self._latest_loop.add_call(work)
         work.start()
 
-    def stop(self, reason: str, *, is_taken: bool = False) -> None:
-        """Abandon the open turns, forget the pause and the choices, and ask the work to end."""
-        if is_taken:
+    def stop(self, message: str, reason: StopReason | None) -> None:
+        """Abandon the open turns, forget the pause and the choices, and ask the work to end.
+
+        `reason` is None if the backend has ended the table's game.
+        """
+        if reason == "takeover":
             self.state = State.TAKEN  # It keeps `opened_us`, so the service ignores its events.
         elif self.state is not State.TAKEN:
             self.state = State.STOPPING
@@ -201,7 +206,7 @@ class Table:
         # Do not end the turns with the outcome `cancelled`. The table's loop would carry on and
         # publish `HandEnded`, and the service would refuse the next engine's turns in that hand.
         for turn in list(self.turns.values()):
-            self.end_turn(turn, ClientClosedError(f"{reason} during the turn"))
+            self.end_turn(turn, ClientClosedError(f"{message} during the turn"))
         self.resume(is_foreign=False)
         self.choices = CardChoices()
         self.has_skipped_turn = False
@@ -210,35 +215,30 @@ class Table:
         for task in filter(None, (self.recovery, self.pause_check)):
             task.cancel()
 
-        if is_taken and self._latest_loop:  # The backend must not pay out a table that plays on.
-            self._latest_loop.error = ClientClosedError(reason)
+        # The backend must not pay out a game that another engine will continue.
+        loop = self._latest_loop
+        if loop and reason and (reason == "takeover" or not loop.has_returned or loop.calls):
+            problem = f"{message} before the game at table {self.id} had ended"
+            loop.interruption = TableStoppedError(problem, reason)
         self._latest_loop = None
         for work in self.work:
             work.stop()
         self._settle()
 
-    async def wait(self, caller: Work | None, *, is_caller_waiting: bool = True) -> None:
+    async def wait(self, caller: Work | None) -> None:
         """Wait for the work that was asked to stop, except work that cannot end before the caller.
 
-        A loop would otherwise wait for ever if it released its own table, or if two loops released
-        each other's tables.
-
         Args:
-            caller: The work whose own task or thread has made the call, if any.
-            is_caller_waiting: False if this wait is for a future, which it may never await.
+            caller: The work whose own task or thread has made the call, if any. A loop would
+                otherwise wait for ever if it released its own table.
 
         Raises:
             UnsavedActionsError: If the engine has closed, and has given some of the work up.
         """
-        awaited = caller.lane.awaited if caller and is_caller_waiting else []
         for work in [each for each in self.work if each.is_stopping]:
-            if caller and work.lane.is_waiting_for(caller.lane):
+            if work.ends_after(caller):
                 continue
-            awaited.append(work.lane)
-            try:
-                await work.ended.wait()
-            finally:
-                awaited.remove(work.lane)
+            await work.ended.wait()
             if work.given_up:
                 raise work.given_up
 

@@ -1,11 +1,35 @@
 """Background tasks, their cancellation, and timeouts that allow for a busy event loop."""
 
 import asyncio
-from collections.abc import AsyncIterator, Coroutine
+from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
+from functools import wraps
 from typing import Any
 
+from seatwarden_client.errors import ClientClosedError, UnsavedActionsError
+
 TIMEOUT_STEP_SECONDS = 0.1
+FAILURE_SECONDS = 0.01
+
+
+def fails_slowly[**P, T](
+    function: Callable[P, Coroutine[Any, Any, T]],
+) -> Callable[P, Coroutine[Any, Any, T]]:
+    """Let other tasks run before a function raises one of the client's errors.
+
+    A program may repeat a call after each error. If every call failed at once, as it would while
+    the engine is closing, no other table could ever save its action.
+    """
+
+    @wraps(function)
+    async def call(*args: P.args, **options: P.kwargs) -> T:
+        try:
+            return await function(*args, **options)
+        except ClientClosedError, UnsavedActionsError:
+            await asyncio.sleep(FAILURE_SECONDS)
+            raise
+
+    return call
 
 
 def start_task[T](coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:

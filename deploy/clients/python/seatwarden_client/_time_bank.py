@@ -4,10 +4,13 @@ The engine cannot measure that time, because only the service knows whether a fa
 turn free. So the engine waits for the service's *figure*: the `time_bank_used_ms` of the
 `seat.changed` that closes the turn. From the figure it subtracts its own stalls, which the service
 cannot see.
+
+If the service decided while the action was on its way, the change for that decision has a figure,
+which the service may yet refund. The closing change then has a figure only if it differs.
 """
 
 import asyncio
-from typing import NamedTuple
+from dataclasses import dataclass
 
 from seatwarden_client import events, outputs
 
@@ -23,8 +26,10 @@ whole wait before the figure was read, and the turn would be free.
 _Key = tuple[str, str]
 
 
-class _Charge(NamedTuple):
+@dataclass
+class _Charge:
     used_ms: asyncio.Future[int]
+    figure_ms: int
     lost_ms: int
 
 
@@ -34,19 +39,28 @@ class PendingCharges:
     def __init__(self) -> None:
         self._waiting: dict[_Key, _Charge] = {}
 
-    def add(self, turn: events.TurnStarted, used_ms: asyncio.Future[int], lost_ms: int) -> None:
-        """Resolve `used_ms` with the figure minus `lost_ms`, or with 0 if the figure is late."""
+    def add(
+        self, turn: events.TurnStarted, used_ms: asyncio.Future[int], figure_ms: int, lost_ms: int
+    ) -> None:
+        """Resolve `used_ms` with the final figure minus `lost_ms`, or with 0 if that is late.
+
+        `figure_ms` is the figure so far.
+        """
         key = turn.table_id, turn.turn_id
         self._settle(key, 0)  # If a `turn_id` is reused, its earlier turn must not wait for ever.
-        self._waiting[key] = _Charge(used_ms, lost_ms)
+        self._waiting[key] = _Charge(used_ms, figure_ms, lost_ms)
         self._wait(key, used_ms, steps=round(WAIT_SECONDS / STEP_SECONDS))
 
     def observe(self, change: outputs.SeatChanged) -> None:
-        """Take the figure from the message that closes a turn."""
-        # Accept only the change to `idle`. If the service decided while the action was on its way,
-        # the change for that decision has a figure too, but the service may yet refund it.
-        if change.to == "idle" and change.time_bank_used_ms is not None:
-            self._settle((change.table_id, change.turn_id), change.time_bank_used_ms)
+        """Take the figure from a message, and charge it once the turn has closed."""
+        key = change.table_id, change.turn_id
+        charge = self._waiting.get(key)
+        if charge is None:
+            return
+        if change.time_bank_used_ms is not None:
+            charge.figure_ms = change.time_bank_used_ms
+        if change.to == "idle":
+            self._settle(key, charge.figure_ms)
 
     def _wait(self, key: _Key, used_ms: asyncio.Future[int], steps: int) -> None:
         if used_ms.done():

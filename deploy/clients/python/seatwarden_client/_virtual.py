@@ -85,6 +85,8 @@ class VirtualSeatwarden:
         client._drain_seconds = 0
         with suppress(ClientError):  # A crash reports no unsaved action.
             await client.close()
+        if isinstance(client, Engine):
+            client._unsaved = None  # Nor does the `close` at the end of the test's `with` block.
 
     def player(self, gateway: Gateway, player_id: str) -> Player:
         """Connect a player to a gateway."""

@@ -16,7 +16,7 @@ from seatwarden_client._log import log
 from seatwarden_client._open_turn import OpenTurn
 from seatwarden_client._outcome import Outcome
 from seatwarden_client._tasks import start_task
-from seatwarden_client.errors import ClientClosedError, UnsavedActionsError
+from seatwarden_client.errors import ClientClosedError, TableStoppedError, UnsavedActionsError
 from seatwarden_client.events import TurnStarted
 
 COUNTDOWN_SECONDS = 1
@@ -27,22 +27,6 @@ MAX_ROUND_TURNS = 32
 """Bounds a round at a table whose turns always overlap."""
 
 Action = tuple[TurnStarted, Outcome]
-
-
-class Lane:
-    """Work that runs one piece at a time. A loop has its own lane, and a table's calls share one.
-
-    Attributes:
-        awaited: The lanes for which the running piece is waiting, in a call that it made itself.
-    """
-
-    def __init__(self) -> None:
-        self.lock = asyncio.Lock()
-        self.awaited: list[Lane] = []
-
-    def is_waiting_for(self, other: Lane) -> bool:
-        """Return whether this lane cannot go on before another, which may be this lane itself."""
-        return self is other or any(each.is_waiting_for(other) for each in self.awaited)
 
 
 class Work:
@@ -57,9 +41,8 @@ class Work:
         on_end: The functions to call when it has ended.
     """
 
-    def __init__(self, table_id: str, lane: Lane, backend: Backend) -> None:
+    def __init__(self, table_id: str, backend: Backend) -> None:
         self.table_id = table_id
-        self.lane = lane
         self.is_stopping = False
         self.has_returned = False
         self.ended = asyncio.Event()
@@ -77,6 +60,10 @@ class Work:
     def list_actions(self) -> list[Action]:
         """Return the accepted actions that this work may not have saved yet."""
         raise NotImplementedError
+
+    def ends_after(self, other: Work | None) -> bool:
+        """Return whether this work cannot end while another is running, which may be itself."""
+        return other is self
 
     def stop(self) -> None:
         """Ask the work to end."""
@@ -126,8 +113,8 @@ class Work:
         self._warning = asyncio.get_running_loop().call_later(
             WARNING_SECONDS,
             log.warning,
-            "%s after %g seconds. If it is waiting for its table's stop, through a task, a thread"
-            " or a lock, it will never end: do not wait for that stop there",
+            "%s after %g seconds. If it is waiting for its table's stop, through a task, a thread,"
+            " a lock or another table's loop, it will never end: do not wait for that stop there",
             problem,
             WARNING_SECONDS,
         )
@@ -143,13 +130,17 @@ class Call(Work):
     def __init__(
         self,
         turn: OpenTurn,
-        lane: Lane,
+        lock: asyncio.Lock,
         backend: Backend,
         apply: Callable[[Outcome], object],
         countdown: asyncio.Task[None] | None,
     ) -> None:
-        """Prepare a call of `apply`. `countdown` is the task that calls `on_deadline`, if any."""
-        super().__init__(turn.event.table_id, lane, backend)
+        """Prepare a call of `apply`.
+
+        A table's calls share `lock`. `countdown` is the task that calls `on_deadline`, if any.
+        """
+        super().__init__(turn.event.table_id, backend)
+        self._lock = lock
         self._turn = turn
         self._apply = apply
         self._countdown = countdown
@@ -160,6 +151,9 @@ class Call(Work):
     def list_actions(self) -> list[Action]:
         return _list_actions([self._turn])
 
+    def ends_after(self, other: Work | None) -> bool:
+        return isinstance(other, Call) and other.table_id == self.table_id
+
     def _on_turn_end(self, outcome: asyncio.Future[Outcome]) -> None:
         if outcome.exception() or self.given_up:  # The next engine starts this turn again.
             self.end()
@@ -167,7 +161,7 @@ class Call(Work):
             self._start_task()
 
     async def _run(self) -> None:
-        async with self.lane.lock:
+        async with self._lock:
             # Otherwise this turn's countdown could reach the players after the next turn's.
             if self._countdown and not self._countdown.done():
                 await asyncio.wait([self._countdown], timeout=COUNTDOWN_SECONDS)
@@ -197,6 +191,7 @@ class TableLoop(Work):
         finished: Set once the loop has ended. For a loop that has closed the engine, `ended` is
             set earlier.
         calls: The calls of `on_outcome` that the loop's handle waits for too.
+        interruption: The error of a stop that has left the game unfinished.
     """
 
     def __init__(
@@ -207,9 +202,10 @@ class TableLoop(Work):
         open_table: Callable[[], Awaitable[object]],
         on_failure: Callable[[], None],
     ) -> None:
-        super().__init__(table_id, Lane(), backend)
+        super().__init__(table_id, backend)
         self.finished = asyncio.Event()
         self.calls: list[Call] = []
+        self.interruption: TableStoppedError | None = None
         self._play = play
         self._open_table = open_table
         self._on_failure = on_failure

@@ -44,7 +44,7 @@ class Decision(TurnOutput):
     """The service's action for a player whose time has run out.
 
     Never apply a decision that you see in `on_event`. Wait for the turn's `Outcome` instead,
-    because the client may hold the decision, and the player may still act meanwhile.
+    because the client may apply it only later, and the player may still act meanwhile.
 
     Attributes:
         action: `check`, `fold`, `discard`, `post`, `stand_pat` or `protect`. `protect` is all-in
@@ -227,7 +227,7 @@ def decode(body: bytes) -> OutputEvent:
 
 
 def decode_all(body: bytes) -> list[OutputEvent]:
-    """Parse a message that holds one CloudEvent or a batch, or raise `ValidationError`."""
+    """Parse a message that has one CloudEvent or a batch, or raise `ValidationError`."""
     if not body.startswith(b"["):
         return [decode(body)]
     return [envelope.unwrap() for envelope in _BATCH.validate_json(body)]

@@ -2,6 +2,9 @@
 
 `write` is your function that sends one message on the socket, and `close` closes the socket.
 Sending `None` ends the outbox.
+
+With Flask-SocketIO, write with `socketio.emit(..., to=sid)`, because an outbox runs outside Flask's
+request context.
 """
 
 import asyncio

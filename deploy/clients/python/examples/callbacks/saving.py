@@ -1,11 +1,27 @@
 """Saves each turn's outcome in PostgreSQL, in a server with callbacks.
 
-The table `actions` has the primary key `(table_id, turn_id)`.
+The table `actions` has the primary key `(table_id, step)`.
 
 Create the pool with `ConnectionPool(url, open=True, **POOL_OPTIONS)`. Close it only after
 `engine.close()` has returned, or an action that is still waiting to be saved is lost. Use
 `atexit.register(pool.close)` only if you close the engine yourself, because Python would close the
 pool before an engine that is still open.
+
+Retry your other database calls as `apply` does, including those in `play` and at start-up.
+
+PostgreSQL's timeouts do not cover a socket that has gone silent, so limit each attempt too. Use
+`with gevent.Timeout(10, TimeoutError):`, or `asyncio.wait_for` and psycopg 3.3.6 or later. With
+threads, rely on the TCP options below.
+
+`apply` runs outside any request, which matters in these frameworks:
+
+- With Flask, put each attempt inside `with app.app_context():`.
+- With Django and the blocking client, call `django.db.connections.close_all()` after every attempt,
+  even a successful one. Otherwise idle threads can use up the database's connections.
+  `close_old_connections()` is not enough.
+
+For asyncio, make `apply` and `save` `async`. Await `turn.time_bank_used_ms()`, the database,
+`asyncio.sleep`, and your two functions if they are `async`.
 """
 
 import logging
@@ -43,10 +59,13 @@ class Outcomes:
     Attributes:
         play: Your function that changes the game. It gets the turn's event, the outcome and the
             milliseconds of time bank that the turn used. It may start the next turn.
+        reload: Your function that loads a table from the database, and starts the turn that is due.
+            It gets the table's id, and is called if another engine has saved the step first.
     """
 
     pool: ConnectionPool
     play: Callable[[TurnStarted, Outcome, int], object]
+    reload: Callable[[str], object]
 
     def apply(self, turn: sync.Turn, outcome: Outcome) -> None:
         """Handle the end of a turn. Pass this method to `start_turn` as `on_outcome`."""
@@ -55,23 +74,35 @@ class Outcomes:
         used_ms = turn.time_bank_used_ms()
         while True:
             try:
-                self.save(turn.event, outcome, used_ms)
+                is_saved = self.save(turn, outcome, used_ms)
                 break
             except Exception as error:  # noqa: BLE001 - giving up would lose the action
                 log.warning("retrying to save turn %s: %r", turn.event.turn_id, error)
                 time.sleep(1)
-        self.play(turn.event, outcome, used_ms)
+        if is_saved:
+            self.play(turn.event, outcome, used_ms)
+        else:
+            self.reload(turn.event.table_id)
 
-    def save(self, event: TurnStarted, outcome: Outcome, used_ms: int) -> None:
-        """Save the action and charge the time bank, in one transaction that is safe to repeat."""
+    def save(self, turn: sync.Turn, outcome: Outcome, used_ms: int) -> bool:
+        """Save the action and charge the time bank, in one transaction that is safe to repeat.
+
+        Returns:
+            False if another engine has saved this step first, in which case nothing changes.
+        """
+        ids = [turn.event.table_id, turn.step, turn.event.turn_id]
         with self.pool.connection() as database:
             inserted = database.execute(
-                "INSERT INTO actions (table_id, turn_id, action, card, amount)"
-                " VALUES (%s, %s, %s, %s, %s) ON CONFLICT (table_id, turn_id) DO NOTHING",
-                [event.table_id, event.turn_id, outcome.action, outcome.card, outcome.data],
+                "INSERT INTO actions (table_id, step, turn_id, action, card, amount)"
+                " VALUES (%s, %s, %s, %s, %s, %s) ON CONFLICT (table_id, step) DO NOTHING",
+                [*ids, outcome.action, outcome.card, outcome.data],
             )
-            if inserted.rowcount:  # Otherwise an earlier attempt has charged the time bank.
+            if inserted.rowcount:  # Otherwise whoever inserted the row has charged the time bank.
                 database.execute(
                     "UPDATE players SET bank_ms = GREATEST(0, bank_ms - %s) WHERE id = %s",
-                    [used_ms, event.player_id],
+                    [used_ms, turn.event.player_id],
                 )
+            own = database.execute(
+                "SELECT 1 FROM actions WHERE table_id = %s AND step = %s AND turn_id = %s", ids
+            )
+            return own.rowcount == 1

@@ -12,19 +12,21 @@ from daphne.server import twisted_loop
 from poker.consumers import engine, gateway
 from twisted.internet import reactor
 
-from seatwarden_client import UnsavedActionsError
+from seatwarden_client import ClientError
 
 
-async def stop_on_signal() -> None:
+async def serve() -> None:
     """Replace Daphne's signal handlers, which would cancel the consumers at once."""
     stopping = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         twisted_loop.add_signal_handler(number, stopping.set)
-    await stopping.wait()
     try:
         try:
-            await engine.close()
-        except UnsavedActionsError:  # The client has logged the actions. Exit with a failure.
+            try:
+                await engine.run_until(stopping.wait())
+            finally:
+                await engine.close()
+        except ClientError:  # The client has logged the cause. Exit with a failure.
             reactor.addSystemEventTrigger("after", "shutdown", os._exit, 1)
         await gateway.close()
     finally:
@@ -34,4 +36,4 @@ async def stop_on_signal() -> None:
 twisted_loop.run_until_complete(engine.start())
 twisted_loop.run_until_complete(gateway.start())
 if threading.current_thread() is threading.main_thread():  # `runserver` uses another thread.
-    reactor.callWhenRunning(twisted_loop.create_task, stop_on_signal())
+    reactor.callWhenRunning(twisted_loop.create_task, serve())

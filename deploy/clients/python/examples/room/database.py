@@ -19,8 +19,8 @@ SCHEMA = """
 CREATE TABLE IF NOT EXISTS hands (table_id TEXT PRIMARY KEY, hand TEXT);
 CREATE TABLE IF NOT EXISTS banks (player_id TEXT PRIMARY KEY, bank_ms INTEGER);
 CREATE TABLE IF NOT EXISTS actions (
-    table_id TEXT, turn_id TEXT, hand_id TEXT, player_id TEXT, action TEXT, ended_by TEXT,
-    PRIMARY KEY (table_id, turn_id)
+    table_id TEXT, step TEXT, turn_id TEXT, player_id TEXT, action TEXT, ended_by TEXT,
+    PRIMARY KEY (table_id, step)
 );
 """
 
@@ -59,17 +59,26 @@ async def load_bank_ms(player_id: str) -> int:
     return await transact(load)
 
 
-async def save_turn(event: BettingTurn, outcome: Outcome, used_ms: int, hand: Hand) -> None:
-    """Save a turn's action, the time bank that it used, and the hand that follows it."""
+async def save_turn(
+    step: str, event: BettingTurn, outcome: Outcome, used_ms: int, hand: Hand
+) -> bool:
+    """Save a turn's action, the time bank that it used, and the hand that follows it.
 
-    def save(connection: sqlite3.Connection) -> None:
-        ids = [event.table_id, event.turn_id, event.hand_id, event.player_id]
+    Returns:
+        False if another engine has saved this step first, in which case nothing changes.
+    """
+
+    def save(connection: sqlite3.Connection) -> bool:
         inserted = connection.execute(
             "INSERT INTO actions VALUES (?, ?, ?, ?, ?, ?) ON CONFLICT DO NOTHING",
-            [*ids, outcome.action, outcome.by],
+            [event.table_id, step, event.turn_id, event.player_id, outcome.action, outcome.by],
         )
-        if inserted.rowcount == 0:  # An earlier attempt has succeeded.
-            return
+        if inserted.rowcount == 0:  # The row is from an earlier attempt, or from another engine.
+            rows = connection.execute(
+                "SELECT 1 FROM actions WHERE table_id = ? AND step = ? AND turn_id = ?",
+                [event.table_id, step, event.turn_id],
+            )
+            return rows.fetchone() is not None
         connection.execute(
             "UPDATE banks SET bank_ms = MAX(0, bank_ms - ?) WHERE player_id = ?",
             [used_ms, event.player_id],
@@ -78,8 +87,9 @@ async def save_turn(event: BettingTurn, outcome: Outcome, used_ms: int, hand: Ha
             "UPDATE hands SET hand = ? WHERE table_id = ?",
             [json.dumps(asdict(hand)), event.table_id],
         )
+        return True
 
-    await transact(save)
+    return await transact(save)
 
 
 async def transact[T](work: Callable[[sqlite3.Connection], T]) -> T:

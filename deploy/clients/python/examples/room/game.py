@@ -42,6 +42,12 @@ class Hand:
     contributions: list[int]
 
     @property
+    def step(self) -> str:
+        """The hand's id, and how many actions it has had. A restart changes neither."""
+        action_count = 0 if self.seat == self.button else 1
+        return f"{self.id}.{action_count}"
+
+    @property
     def to_call(self) -> int:
         """What it costs to call in this turn."""
         return max(self.contributions) - self.contributions[self.seat]

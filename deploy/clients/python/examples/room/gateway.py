@@ -1,14 +1,15 @@
 """Has the room's sockets. Usage: python gateway.py AMQP_URL PORT ENGINE_PORT.
 
-A player opens a WebSocket to `/PLAYER_ID`, then sends `TURN_ID ACTION` to act, and `pong` after
-each `ping`. A real gateway would authenticate the player.
+A player opens a WebSocket to `/PLAYER_ID`, then sends `TABLE STEP ACTION` to act, and `pong`
+after each `ping`. A real gateway would authenticate the player.
 """
 
 import asyncio
 import signal
 import sys
 from collections import deque
-from contextlib import closing, suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from http import HTTPStatus
 
 from game import find_seats
@@ -17,7 +18,7 @@ from websockets.asyncio.server import ServerConnection, broadcast, serve
 from websockets.exceptions import ConnectionClosed, WebSocketException
 from websockets.http11 import Request, Response
 
-from seatwarden_client import ClientClosedError, Gateway
+from seatwarden_client import ClientClosedError, ClientError, Gateway
 from seatwarden_client.limits import FloodLimit
 
 REFUSED = 4000
@@ -25,6 +26,8 @@ REFUSED = 4000
 
 gateway = Gateway(sys.argv[1])
 engine_url = f"ws://127.0.0.1:{sys.argv[3]}"
+links: dict[str, Link] = {}
+"""By player. A real gateway would remove a link when its player has left every table."""
 
 
 class LimitedConnection(FloodLimit, ServerConnection):
@@ -32,39 +35,52 @@ class LimitedConnection(FloodLimit, ServerConnection):
 
 
 class Link:
-    """Carries one socket's messages to and from the engine, and outlasts the engine's restarts."""
+    """Carries one player's messages to and from the engine.
 
-    def __init__(self, player_id: str, socket: ServerConnection) -> None:
+    It outlasts the engine's restarts and the player's sockets. So a click that was made during a
+    deploy reaches the next engine, even if the player has lost their connection since.
+    """
+
+    def __init__(self, player_id: str) -> None:
         self._engine: ClientConnection | None = None
-        self._recent: deque[str] = deque(maxlen=50)
-        self._task = asyncio.create_task(self._run(f"{engine_url}/{player_id}", socket))
+        self._sockets: set[ServerConnection] = set()
+        self._clicks: deque[str] = deque(maxlen=50)
+        self._task = asyncio.create_task(self._run(f"{engine_url}/{player_id}"))
 
-    def send(self, message: str) -> None:
-        """Send the engine a message, without waiting."""
-        self._recent.append(message)
+    @contextmanager
+    def attach(self, socket: ServerConnection) -> Iterator[None]:
+        """Pass the engine's messages to a socket, beginning with the open turns."""
+        self._sockets.add(socket)
+        self._send("hello")
+        try:
+            yield
+        finally:
+            self._sockets.discard(socket)
+
+    def click(self, message: str) -> None:
+        """Send the engine a click, and remember it for the next engine."""
+        self._clicks.append(message)
+        self._send(message)
+
+    def _send(self, message: str) -> None:
         if self._engine:
-            broadcast([self._engine], message)
+            broadcast([self._engine], message)  # Unlike `send`, it never waits.
 
-    def close(self) -> None:
-        """Disconnect from the engine."""
-        self._task.cancel()
-
-    async def _run(self, url: str, socket: ServerConnection) -> None:
+    async def _run(self, url: str) -> None:
         while True:
             with suppress(OSError, WebSocketException):  # The engine is down, so try again.
                 async with connect(
                     url, proxy=None, ping_interval=2, ping_timeout=3, close_timeout=1
                 ) as self._engine:
-                    # The last connection may have lost an action. The engine ignores repeats.
-                    for action in self._recent:
-                        broadcast([self._engine], action)
+                    for click in self._clicks:  # The engine ignores those whose step has passed.
+                        self._send(click)
                     async for message in self._engine:
-                        broadcast([socket], message)
+                        broadcast(self._sockets, message)
             await asyncio.sleep(0.5)
 
 
 async def serve_player(socket: ServerConnection) -> None:
-    """Report a player's socket to seatwarden, and pass on their actions."""
+    """Report a player's socket to seatwarden, and pass on their clicks."""
     player_id = socket.request.path.strip("/") if socket.request else ""
     seats = find_seats(player_id)
     if not seats:
@@ -76,12 +92,14 @@ async def serve_player(socket: ServerConnection) -> None:
     ):
         for table_id, seat in seats.items():
             session.join(table_id, seat)
-        with closing(Link(player_id, socket)) as link:
+        if player_id not in links:
+            links[player_id] = Link(player_id)
+        with links[player_id].attach(socket):
             async for message in socket:
                 if message == "pong":
                     session.pong()
                 else:
-                    link.send(str(message))
+                    links[player_id].click(str(message))
 
 
 def answer_probe(socket: ServerConnection, request: Request) -> Response | None:
@@ -99,6 +117,7 @@ async def main(port: int) -> None:
     server = await serve(
         serve_player, "127.0.0.1", port, start_serving=False, process_request=answer_probe,
         create_connection=LimitedConnection, max_size=4096,
+        compression=None,  # The flood limit counts bytes on the wire, and would miss a flood.
         open_timeout=5, close_timeout=1,  # Otherwise a dead socket would delay a restart.
     )  # fmt: skip
     async with server, gateway:  # The gateway closes first, and then the sockets.
@@ -108,4 +127,7 @@ async def main(port: int) -> None:
 
 
 if __name__ == "__main__":
-    asyncio.run(main(int(sys.argv[2])))
+    try:
+        asyncio.run(main(int(sys.argv[2])))
+    except ClientError as error:
+        sys.exit(str(error))

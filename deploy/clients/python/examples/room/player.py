@@ -23,8 +23,9 @@ class App:
     def __init__(self, player_id: str) -> None:
         self.player_id = player_id
         self.socket: ClientConnection | None = None
-        self.turn_id = ""
-        self.last_action = ""
+        self.table_id = ""
+        self.step = ""
+        self.last_click = ""
 
     async def stay_connected(self, url: str) -> None:
         """Replace the socket whenever it closes or falls silent, unless the player is refused."""
@@ -45,8 +46,8 @@ class App:
             if message == "ping":
                 await socket.send("pong")
                 continue
-            if not has_resent:  # The server is ready, and the old socket may have lost an action.
-                self.send_last_action()
+            if not has_resent:  # The server is ready, and the old socket may have lost a click.
+                self.send_last_click()
                 has_resent = True
             self.show(json.loads(message))
 
@@ -60,21 +61,22 @@ class App:
             countdown = "" if seconds is None else f", {seconds:.0f} seconds left"
             print(f"{name} may {' or '.join(message['actions'])}{countdown}")
             if name == self.player_id:
-                self.turn_id = message["turn_id"]
+                self.table_id = message["table_id"]
+                self.step = message["step"]
 
     def read_input(self) -> None:
-        """Send a typed action, with the id of the turn for which it is meant."""
+        """Send a typed action, with the table and the step for which it is meant."""
         line = sys.stdin.readline()
         if not line:
             asyncio.get_running_loop().remove_reader(sys.stdin)
             return
-        self.last_action = f"{self.turn_id} {line.strip()}"
-        self.send_last_action()
+        self.last_click = f"{self.table_id} {self.step} {line.strip()}"
+        self.send_last_click()
 
-    def send_last_action(self) -> None:
-        """Send the action if the socket is open."""
-        if self.socket and self.last_action:
-            broadcast([self.socket], self.last_action)
+    def send_last_click(self) -> None:
+        """Send the click if the socket is open."""
+        if self.socket and self.last_click:
+            broadcast([self.socket], self.last_click)
 
 
 async def main(port: str, player_id: str) -> None:
