@@ -128,7 +128,7 @@ def test_every_refusal_code_is_documented() -> None:
     assert [code for code in RefusalCode if f"`{code}`" not in protocol] == []
 
 
-@pytest.mark.parametrize("name", ["integration.md", "protocol.md"])
+@pytest.mark.parametrize("name", ["game-features.md", "protocol.md"])
 def test_client_guides_list_every_action(name: str) -> None:
     text = (ROOT / "deploy/docs" / name).read_text()
     [table] = re.findall(r"action` \| What .*?\n\n", text, re.DOTALL)

@@ -137,6 +137,7 @@ def test_failed_assertion_in_a_callback_fails_its_test(run_pytest: Pytest) -> No
     assert failures == [
         ("FAILED", "test_blocking"),
         ("FAILED", "test_asyncio"),
+        ("ERROR", "test_blocking"),  # `close` has failed it, and this shows the assertion.
         ("ERROR", "test_during_teardown"),
     ], result.stdout
 

@@ -98,7 +98,7 @@ async def test_stopped_engine_leaves_no_turn_open(project: Path, seatwarden: Sea
     config |= {"address": "engine.sock", "directory": "."}
     engine = project / "engine.js"
     code = engine.read_text().replace("TURN_SECONDS = 4", "TURN_SECONDS = 600")
-    engine.write_text(code.replace("process.send(", "console.log(") + REPEAT_SIGNALS)
+    engine.write_text(code.replace("process.send(", f"{REPEAT_SIGNALS}console.log("))
     environment = {**os.environ, "CONFIG": json.dumps(config)}
     process = await asyncio.create_subprocess_exec("node", engine, cwd=project, env=environment)
     async with asyncio.timeout(120), Gateway(seatwarden.amqp_url) as observer:
