@@ -212,7 +212,7 @@ test('a planned stop cancels the open turns, and a successor honours the pause',
   first.publish('table.paused', { table_id });
   await first.close();
   await assert.rejects(open.outcome, { code: 'closed' });
-  assert.throws(() => first.startTurn(turn()), { code: 'closed' });
+  await assert.rejects(first.startTurn(turn()).outcome, { code: 'closed' });
 
   const paused = new Set([table_id]);
   const second = await startEngine({ findPaused: () => paused });
