@@ -64,6 +64,17 @@ def test_engine_can_be_replaced_after_the_workers_clock_was_corrected():
     assert notices(driver.fail_over().send(opening("/new", 5))) == [("/dead", "/new")]
 
 
+def test_pause_lasts_while_the_tables_engine_asks_about_it():
+    pause = TimedEvent("table.paused", 1, {}, source="/staff", subject="t1")
+    driver = ShardDriver().send(opening("/a", 0), pause)
+    for hour in range(1, 31):
+        second = hour * 3600
+        elsewhere = TimedEvent("table.resumed", second, {}, source="/b", subject="t2")  # It sweeps.
+        query = TimedEvent("table.query", second + 1, opened(0), source="/a", subject="t1")
+        driver.fail_over().send(elsewhere, query)
+    assert outputs(driver, TableState)[-1].paused
+
+
 def test_gateway_cannot_take_a_table():
     driver = ShardDriver().send(opening("/a", 0), opening("/gateway", 5, role=Role.GATEWAY))
     assert notices(driver) == []
