@@ -107,7 +107,14 @@ def dev(
         ),
     ] = False,
 ) -> None:
-    """Run a private RabbitMQ, a worker, an archive and the console until interrupted."""
+    """Run a private RabbitMQ, a worker, an archive and the console until interrupted.
+
+    A test runner can start this command with --json --stdin, and with pipes. The command prints one
+    line when it is ready. Before each test, write a line with a JSON object, which may be empty, or
+    may set "policy" and "time_scale". The answer is a line of JSON whose "amqp_url" is a new, empty
+    virtual host. With --amqp, create that virtual host yourself, and send its URL as "amqp_url".
+    The command exits when its input ends, and with an error if a line is invalid.
+    """
     if amqp_url and port:
         exit_with_error("--port is for the private broker; omit it or --amqp")
     if console_port and stdin:

@@ -14,6 +14,7 @@ from types import ModuleType
 
 import seatwarden_client
 from seatwarden_client import (
+    _virtual,
     client,
     engine,
     errors,
@@ -68,7 +69,7 @@ SECTIONS: dict[str, tuple[str, list[ModuleType]]] = {
             "pytest loads `seatwarden_client.testing` by itself."
             " See its [options](../../docs/testing.md)."
         ),
-        [testing],
+        [testing, _virtual],
     ),
 }
 ALIASES = {
@@ -76,7 +77,7 @@ ALIASES = {
     gateway: ("Ping",),
     OUTCOME: ("Reason",),
 }
-RETURNED = ("Turn", "TableRun", "Session")
+RETURNED = ("Turn", "TableRun", "Session", "Player", "VirtualSeatwarden")
 """The classes whose constructors only the client calls."""
 LINE_LENGTH = 100
 
@@ -103,7 +104,7 @@ def _public_classes() -> set[type]:
     """Return the exported classes, two that their signatures name, and their public bases."""
     classes = [getattr(seatwarden_client, name) for name in seatwarden_client.__all__]
     classes += [*_classes_of(sync), *_classes_of(testing), outputs.Allowance, gateway.WebSocket]
-    classes.append(limits.FloodLimit)
+    classes += [limits.FloodLimit, *_classes_of(_virtual)]
     return {base for cls in classes for base in _lineage(cls) if _is_public(base.__name__)}
 
 

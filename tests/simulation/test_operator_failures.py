@@ -16,7 +16,7 @@ The client keeps back a decision that missed the engine's own pause or extension
 must cost nothing, but gives no grace period for a disconnect after the earlier end.
 
 A pause, resume or extension that is up to 2 seconds late makes the service judge the player's
-presence at another time. What that costs one who disconnects or returns then is in `limits.md`.
+presence at another time. What that costs one who disconnects or returns then is in `failures.md`.
 """
 
 from collections.abc import Callable, Sequence
@@ -201,13 +201,11 @@ def check_failure(world: World, failures: Callable[[], Failure]) -> None:
         assert charged <= otherwise + ROUNDING * bool(otherwise)
 
 
-@FEW
 @given(name=NAMES, data=st.data())
 def test_failure_costs_the_player_nothing(name: str, data: st.DataObject) -> None:
     check_failure(data.draw(worlds(name)), lambda: data.draw(failures()))
 
 
-@FEW
 @given(name=NAMES, rng=st.randoms(use_true_random=True))
 def test_late_pause_resume_or_extension_costs_the_player_nothing(name: str, rng: Random) -> None:
     world, stall = world_with_late_move(name, rng)

@@ -1,7 +1,7 @@
 """Every pair of failures, judged from the player's seat.
 
-The only exemptions are the limits in deploy/docs/limits.md. With SEATWARDEN_TEST_LONG=1, each
-pair is played with every policy and player, and at other offsets.
+The only exemptions are the known limits in deploy/docs/failures.md. With SEATWARDEN_TEST_LONG=1,
+each pair is played with every policy and player, and at other offsets.
 """
 
 import random

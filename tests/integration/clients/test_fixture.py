@@ -16,7 +16,7 @@ from tests.support.tools import is_in_use
 
 Pytest = Callable[..., subprocess.CompletedProcess[str]]
 
-EXAMPLE, _ = guide_section("docs/testing.md", "Testing with pytest")
+[EXAMPLE] = guide_section("docs/testing.md", "Testing with a broker")
 # On a shared virtual host, the repeated turn would be ignored as a duplicate.
 MORE_TESTS = """
 import pytest

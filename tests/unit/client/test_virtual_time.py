@@ -8,7 +8,7 @@ import time
 import pytest
 
 from seatwarden_client import Engine, Gateway
-from tests.support.clients import betting_turn
+from tests.support.clients import betting_turn, guide_section
 
 
 def now():
@@ -115,11 +115,16 @@ async def test_blocking_client(virtual_seatwarden):
 """
 
 
-def run_pytest(folder, setup=""):
-    (folder / "test_room.py").write_text(FAILING_TESTS)
+def run_pytest(folder, setup="", tests=FAILING_TESTS):
+    (folder / "test_room.py").write_text(tests)
     script = f"{setup}\nimport pytest\npytest.main(['-p', 'seatwarden_client.testing'])"
     command = [sys.executable, "-c", script]
     return subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False).stdout
+
+
+def test_example_of_the_guide(tmp_path):
+    _, example = guide_section("docs/testing.md", "Testing in virtual time")
+    assert "1 passed in" in run_pytest(tmp_path, tests=example)
 
 
 @pytest.mark.extended

@@ -17,7 +17,7 @@ import sysconfig
 from collections.abc import AsyncIterator, Callable, Generator, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass
-from importlib.util import find_spec
+from importlib import import_module
 from pathlib import Path
 from typing import Any
 from urllib.parse import unquote, urlsplit
@@ -50,9 +50,12 @@ _SETTINGS = {"SEATWARDEN_OUTAGE_THRESHOLD_SECONDS": "60", "SEATWARDEN_LOG_FORMAT
 _OPTIONS = {
     "policy": ("", "the default policy: a name, or a file relative to pytest's rootdir"),
     "policies": ("", "a folder of your own policies, relative to pytest's rootdir"),
-    "time_scale": ("20", "divide the durations of policies by this"),
-    "amqp_url": ("", "use this broker instead of a private one"),
-    "management_url": ("", "that broker's management API (default: port 15672 of its host)"),
+    "time_scale": ("20", "with a broker, divide the durations of policies by this (default: 20)"),
+    "amqp_url": (
+        "",
+        "use this broker; it needs the management plugin and an administrator's login",
+    ),
+    "management_url": ("", "its management API (default: port 15672, or 15671 with TLS)"),
     "command": ("seatwarden", "the name or path of the seatwarden command"),
 }
 
@@ -128,12 +131,16 @@ async def virtual_seatwarden(request: pytest.FixtureRequest) -> AsyncIterator[Vi
 
     An assertion that fails in a callback, such as `on_outcome` or a table's loop, fails the test.
     """
-    if not (find_spec("looptime") and find_spec("statecharts")):
-        pytest.fail(
-            "virtual_seatwarden needs the service's package in this environment;"
-            " run `pip install 'path/to/seatwarden[testing]'`",
+    try:
+        for module in ("actors.embedded", "looptime"):
+            import_module(module)
+    except ImportError as error:
+        raise pytest.fail.Exception(
+            f"virtual_seatwarden needs the service's package in this environment: {error}. Run"
+            " `pip install 'path/to/seatwarden[testing]'`, and check that no module of your own is"
+            " named `actors` or `statecharts`",
             pytrace=False,
-        )
+        ) from None
     if not isinstance(asyncio.get_running_loop(), asyncio.BaseEventLoop):
         pytest.fail("virtual_seatwarden needs asyncio's own event loop", pytrace=False)
 
