@@ -129,6 +129,19 @@ def world_with_late_move(name: str, rng: Random) -> tuple[World, Failure]:
     return replace(world, pause=move, action=action), stall
 
 
+def world_with_late_resume(name: str, rng: Random) -> tuple[World, Failure]:
+    """Return a player who is away at the real end of a paused turn, and back at its delayed end."""
+    turn = Turn(to_call=100, contributed=50, bank=rng.choice([0, 10_000]))
+    pause = Period(rng.choice([1030, 15_030]), rng.choice([2000, 8000]))
+    delay = rng.choice([3090, 7990, 19_990])
+    stall = Failure(Kind.ENGINE_STALL, sum(pause) - TRANSIT, sum(pause) + delay)
+    real_end = TURN_TIME + pause.length + turn.bank
+    left = real_end - rng.randrange(2600, 15_000, 100)
+    returned = real_end + rng.randrange(100, 3000, 100)
+    sockets = [Socket(BEGINNING, left, is_closed=rng.random() < 0.5), Socket(returned, NEVER)]
+    return World(POLICIES.by_name[name], turn, sockets, returned + 30_050, pause=pause), stall
+
+
 def blocks_return_unseen(world: World, failure: Failure) -> bool:
     # test_clean_stop_before_the_turn_gives_nothing_to_a_player_who_had_left
     if failure.kind not in GATEWAY_STOPS or world.is_cut_off(failure):
@@ -208,7 +221,7 @@ def test_failure_costs_the_player_nothing(name: str, data: st.DataObject) -> Non
 
 @given(name=NAMES, rng=st.randoms(use_true_random=True))
 def test_late_pause_resume_or_extension_costs_the_player_nothing(name: str, rng: Random) -> None:
-    world, stall = world_with_late_move(name, rng)
+    world, stall = rng.choice([world_with_late_move, world_with_late_resume])(name, rng)
     check_failure(world, lambda: stall)
 
 
