@@ -389,7 +389,7 @@ class Archiver:
             if _read_position(db) != position:
                 raise _OvertakenError
             count = append(db, decoder.decode(batch, gaps))
-            stories.fill(db, decoder.values)
+            stories.fill(db, decoder.stories)
             notices = _store_notices(db, decoder.notices)
 
             position = position._replace(
@@ -441,8 +441,8 @@ class _Decoder:
         self.latest = covered_until
         self.notices: list[tuple[Record, bytes | None]] = []
         """Each notice, with the unreadable content that it describes, or None for a gap."""
-        self.values: dict[str, object] = {}
-        """Each record as a struct, by its id."""
+        self.stories: dict[str, dict[str, Any]] = {}
+        """The row in the table `stories` of each record that has one, by the record's id."""
         self._now = now
         self._open_gaps: list[dict[str, Any]] = []
 
@@ -478,7 +478,8 @@ class _Decoder:
                 if record is not None and record["kind"] == Kind.GAP:  # A worker has lost data.
                     self.notices.append((record, None))
                 elif record is not None:
-                    self.values.setdefault(record["id"], value)
+                    if record["kind"] in stories.KINDS:
+                        self.stories.setdefault(record["id"], stories.derive_row(value))
                     yield record
 
     def _observe(self, time: int) -> None:

@@ -19,7 +19,7 @@ from contextlib import contextmanager, suppress
 from itertools import islice
 from typing import Any
 
-import pydantic_core
+import msgspec
 import sqlalchemy as sa
 
 from actors.archive.schema import players, records, state
@@ -38,6 +38,7 @@ _MAX_BODY_BYTES = 32 << 20
 _EMPTY_ROW = dict.fromkeys(records.c.keys())
 _SCALARS = sorted(_EMPTY_ROW.keys() - {"body", "prev_hash", "hash"})
 _COLUMN_ENCODER = json.JSONEncoder(separators=(",", ":"), check_circular=False)
+_decode_id = msgspec.json.Decoder(str).decode
 # Matches each `player_id` key, and captures its value. Text inside a JSON string cannot be mistaken
 # for that key, because its quotes are escaped. The pattern starts with a literal, which `re` can
 # search for quickly. If it started with the lookbehind, `re` would try that at every byte.
@@ -105,7 +106,7 @@ def append(connection: sa.Connection, new: Iterable[Record]) -> int:
     """
     start, head = connection.execute(sa.select(state.c.head_seq, state.c.head_hash)).one()
     seq = start
-    encoded = ({**record, "body": pydantic_core.to_json(record["body"])} for record in new)
+    encoded = ({**record, "body": msgspec.json.encode(record["body"])} for record in new)
     while batch := list(islice(encoded, BATCH_SIZE)):
         unstored = _drop_duplicates(connection, batch)
         refs = _register_players(connection, unstored)
@@ -171,14 +172,13 @@ def _register_players(connection: sa.Connection, batch: Iterable[Record]) -> dic
 
 def find_players(body: bytes) -> list[str]:
     """Return the values of all `player_id` fields in compact JSON."""
-    return [pydantic_core.from_json(text) for text in _PLAYER_ID.findall(body)]
+    return [_decode_id(text) for text in _PLAYER_ID.findall(body)]
 
 
 def replace_players(body: bytes, names: Mapping[str, str]) -> bytes:
     """Replace the value of each `player_id` field in compact JSON, by default with `ERASED`."""
-
-    def replace(match: re.Match[bytes]) -> bytes:
-        old_name = pydantic_core.from_json(match[1])
-        return b'"player_id":' + pydantic_core.to_json(names.get(old_name, ERASED))
-
-    return _PLAYER_ID.sub(replace, body)
+    parts = _PLAYER_ID.split(body)
+    for index in range(1, len(parts), 2):
+        name = names.get(_decode_id(parts[index]), ERASED)
+        parts[index] = b'"player_id":' + msgspec.json.encode(name)
+    return b"".join(parts)

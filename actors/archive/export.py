@@ -5,13 +5,15 @@ import csv
 import json
 from collections.abc import Iterator, Sequence
 from enum import StrEnum
+from operator import itemgetter
 from typing import Any, BinaryIO
 
+import msgspec
 import sqlalchemy as sa
 
 from actors.archive import chain, stories
 from actors.archive.queries import hide_cards
-from actors.archive.records import MALFORMED, Row, Stored, invalid_record, load_records, skip
+from actors.archive.records import MALFORMED, Row, Stored, invalid_record, read_records, skip
 from actors.archive.schema import JUDGEMENTS, Kind, records
 from statecharts.base.formatting import escape_unprintable
 from statecharts.base.time import to_rfc3339
@@ -20,7 +22,7 @@ OTHER_PLAYER = "[another player]"
 _PERSONAL_FIELDS = ("player_id", "session_id")
 _COLUMNS = [column.name for column in records.c if column.name not in {"turn_key", "prev_hash"}]
 _FIELDS = ["player_id" if name == "player_ref" else name for name in _COLUMNS]
-_ENCODER = json.JSONEncoder(check_circular=False)
+_get_columns = itemgetter(*_COLUMNS)
 _TIMES = ("time", "started_at", "decided_at", "disconnected_at", "returned_at", "pruned_before")
 _FORMULA_PREFIXES = tuple("=+-@'\uff1d\uff0b\uff0d\uff20")
 """The first characters for which `escape_cell` escapes a CSV cell with an apostrophe.
@@ -72,14 +74,14 @@ def export(
                         [None if value is None else to_cell(value) for value in fields.values()]
                     )
                 else:
-                    out.write(_ENCODER.encode(fields) + "\n")
+                    file.write(_encode(fields) + b"\n")
                 count += 1
     return count
 
 
 def _read_batch(db: sa.Connection, rows: Sequence[Row]) -> Iterator[dict[str, Any]]:
     judged = stories.find_rows(db, [row["seq"] for row in rows])
-    for stored in load_records(db, rows):
+    for stored in read_records(db, rows):
         row = stored.row
         try:
             fields = _to_fields(db, stored)
@@ -97,7 +99,7 @@ def _to_fields(db: sa.Connection, stored: Stored) -> dict[str, Any]:
     data = body.get("data", {})
     hide_cards(db, data)
 
-    fields = {name: row.get(name) for name in _FIELDS}
+    fields = dict(zip(_FIELDS, _get_columns(row), strict=True))
     for name in _TIMES:
         if row[name] is not None:
             fields[name] = to_rfc3339(row[name])
@@ -105,6 +107,13 @@ def _to_fields(db: sa.Connection, stored: Stored) -> dict[str, Any]:
     fields["body"] = body
     fields["hash"] = row["hash"].hex()
     return fields
+
+
+def _encode(value: object) -> bytes:
+    """Encode JSON in ASCII, so that no character of an id can be a command for a terminal."""
+    text = msgspec.json.encode(value)
+    # msgspec is much faster, but cannot escape other characters.
+    return text if text.isascii() else json.dumps(value, separators=(",", ":")).encode()
 
 
 def _mask_others(value: object, player: str) -> None:
@@ -122,7 +131,7 @@ def _mask_others(value: object, player: str) -> None:
 def escape_cell(value: object) -> object:
     """Convert a value so that a spreadsheet cannot run it as a formula."""
     if isinstance(value, dict):
-        return _ENCODER.encode(value)
+        return _encode(value).decode()
     if isinstance(value, str) and _resembles_formula(value):
         return f"'{value}"
     return value

@@ -11,7 +11,7 @@ hold only plain facts, such as ids and times. Every judgement about a turn is in
 
 import hashlib
 import zlib
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from decimal import Decimal
 from functools import lru_cache
 from typing import Any, NamedTuple
@@ -133,12 +133,11 @@ def read_event(event: Json, now: int) -> tuple[Record | None, Any]:
     record, value = _derive(event, now)
     if record is None:
         return None, None
+    _check_value("id", record["id"])
     for name, item in record.items():
-        if name != "body" and (item is not None or name == "id"):
+        if item is not None and name != "body":
             _check_value(name, item)
-    text = pydantic_core.to_json(record["body"])
-    pydantic_core.from_json(text, allow_inf_nan=False)  # Readers must be able to parse it.
-    for player_id in find_players(text):
+    for player_id in find_players(msgspec.json.encode(record["body"])):
         _check_value("player_id", player_id)
     return record, value
 
@@ -235,7 +234,8 @@ def read_content(row: Row, text: bytes, player: str | None) -> Stored:
     elif expected.get("player_id") is not None:
         expected["player_ref"] = ""
     names = _TURN_DERIVED if row["kind"] == Kind.TURN else _DERIVED
-    if differing := [name for name in names if row[name] != expected.get(name)]:
+    if list(map(row.get, names)) != list(map(expected.get, names)):
+        differing = [name for name in names if row[name] != expected.get(name)]
         problem = f"contradicts its body in {', '.join(differing)}"
         raise VerificationError("record_invalid", row["seq"], problem)
     return Stored(row, body, value)
@@ -248,7 +248,12 @@ def invalid_record(row: Row, error: Exception) -> VerificationError:
 
 
 def load_records(db: sa.Connection, rows: Iterable[Row]) -> list[Stored]:
-    """Return the rows that pass `check_record`, with the players' ids, and `skip` the others."""
+    """Return the result of `read_records` as a list."""
+    return list(read_records(db, rows))
+
+
+def read_records(db: sa.Connection, rows: Iterable[Row]) -> Iterator[Stored]:
+    """Yield the rows that pass `check_record`, with the players' ids, and `skip` the others."""
     intact = []
     refs: set[str] = set()
     for row in rows:
@@ -262,14 +267,12 @@ def load_records(db: sa.Connection, rows: Iterable[Row]) -> list[Stored]:
             intact.append((row, text))
 
     ids = look_up_players(db, refs)
-    stored = []
     for row, text in intact:
         player = row["player_ref"] and ids.get(row["player_ref"], ERASED)
         try:
-            stored.append(read_content(row, replace_players(text, ids), player))
+            yield read_content(row, replace_players(text, ids), player)
         except VerificationError as error:
             skip(db, row, error)
-    return stored
 
 
 def read_players(row: Row, text: bytes) -> list[str]:

@@ -40,8 +40,8 @@ class EscapedText(sa.TypeDecorator[str]):
     cache_ok = True
 
     def process_bind_param(self, value: str | None, _dialect: sa.Dialect) -> str | None:
-        if value is None:
-            return None
+        if value is None or value.isprintable():
+            return value
         return value.replace("\1", "\1\3").replace("\0", "\1\2")
 
     def process_result_value(self, value: object, _dialect: sa.Dialect) -> str | None:

@@ -12,6 +12,7 @@ waiting for messages. That work is the *backfill*.
 
 import zlib
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from typing import Any
 
 import pydantic_core
@@ -92,12 +93,12 @@ def last_filled(db: sa.Connection) -> int:
     return db.scalar(sa.select(sa.func.max(stories.c.seq))) or 0
 
 
-def fill(db: sa.Connection, known: Mapping[str, Any] = frozendict()) -> None:
+def fill(db: sa.Connection, known: Mapping[str, dict[str, Any]] = frozendict()) -> None:
     """Add the rows of all records after the last one that has a row.
 
     Args:
         db: A transaction from `Archive.write`.
-        known: The result of `read_body` for any of those records that are parsed already, by id.
+        known: The result of `derive_row` for any of those records, by the record's id.
     """
     query = _BODIES.order_by(records.c.seq).limit(BATCH_SIZE)
     last = last_filled(db)
@@ -133,10 +134,19 @@ def add_older(db: sa.Connection, rows: list[dict[str, Any]]) -> None:
         db.execute(stories.insert(), missing)
 
 
-def _read_row(row: sa.Row[*tuple[Any, ...]], record: object) -> dict[str, Any]:
+def read_row(seq: int, kind: Kind, text: bytes) -> dict[str, Any]:
+    """Return the row for a stored record, given its JSON."""
     try:
-        record = record or read_body(row.kind, pydantic_core.from_json(decompress(row.body)))
-        return derive_row(record) | {"seq": row.seq}
-    except zlib.error, ArithmeticError, LookupError, TypeError, ValueError:
+        return derive_row(read_body(kind, pydantic_core.from_json(text))) | {"seq": seq}
+    except ArithmeticError, LookupError, TypeError, ValueError:
         # A damaged record must not stop the archiver or a migration. `verify` reports it.
-        return _EMPTY_ROW | {"seq": row.seq}
+        return _EMPTY_ROW | {"seq": seq}
+
+
+def _read_row(row: sa.Row[*tuple[Any, ...]], known: dict[str, Any] | None) -> dict[str, Any]:
+    if known:
+        return known | {"seq": row.seq}
+    text = b""
+    with suppress(zlib.error, TypeError):
+        text = decompress(row.body)
+    return read_row(row.seq, row.kind, text)

@@ -7,7 +7,6 @@ elsewhere. A later check that finds the saved head in the chain can detect such 
 
 import math
 from collections.abc import Callable
-from functools import lru_cache, partial
 from typing import Any, NamedTuple
 
 import sqlalchemy as sa
@@ -121,19 +120,21 @@ def check_records(
     """
     head = start
     filled = range(stories.first_filled(db), stories.last_filled(db) + 1)
-    find_limit = lru_cache(_CACHED_PLAYERS)(partial(_find_player_limit, db))
+    limits = _PlayerLimits(db)
     with chain.scan_batches(db, records.c.seq > start.seq, records.c.seq <= last) as batches:
         for batch in batches:
             story_rows = stories.find_rows(db, [row["seq"] for row in batch])
+            limits.prefetch({row["player_ref"] for row in batch})
             for row in batch:
                 head = _follow(head, row)
                 story_row = story_rows.get(head.seq)
                 has_story = row["kind"] in stories.KINDS and head.seq in filled
-                if head.seq > checked or has_story or story_row:
-                    refs = _check_body(row, story_row, has_story=has_story)
+                is_new = head.seq > checked
+                if is_new or has_story or story_row:
+                    refs = _check_body(row, story_row, has_story=has_story, is_new=is_new)
                 else:
                     refs = chain.referenced_players(row)
-                if any(head.seq > find_limit(ref) for ref in refs):
+                if any(head.seq > limits.find(ref) for ref in refs):
                     raise VerificationError(
                         "player_altered", head.seq, "has a player id that was changed or deleted"
                     )
@@ -142,17 +143,25 @@ def check_records(
     return head
 
 
-def _check_body(row: Row, story_row: Row | None, *, has_story: bool) -> set[str]:
-    """Check that a body can be shown, and that its columns and its row in `stories` follow from it.
+def _check_body(row: Row, story_row: Row | None, *, has_story: bool, is_new: bool) -> set[str]:
+    """Check that a record's row in `stories` follows from its body.
+
+    Args:
+        row: The record.
+        story_row: Its stored row in `stories`, if any.
+        has_story: Whether it should have such a row.
+        is_new: Whether no earlier check has compared its columns with its body.
 
     Returns:
         The record's player references.
     """
     text = read_text(row)
-    record = read_content(row, text, row["player_ref"]).value
     expected = None
-    if has_story:
-        expected = stories.derive_row(record) | {"seq": row["seq"]}
+    if is_new:
+        record = read_content(row, text, row["player_ref"]).value
+        expected = stories.derive_row(record) | {"seq": row["seq"]} if has_story else None
+    elif has_story:
+        expected = stories.read_row(row["seq"], row["kind"], text)
     if story_row != expected:
         problem = "does not match its row in the table `stories`"
         raise VerificationError("story_altered", row["seq"], problem)
@@ -250,15 +259,32 @@ def _follow(head: Head, row: Row) -> Head:
     return Head(row["seq"], row["hash"])
 
 
-def _find_player_limit(db: sa.Connection, ref: str) -> float:
-    """Return the greatest number of a record that may have this player reference."""
-    if player := db.execute(players.select().where(players.c.ref == ref)).first():
-        return math.inf if _is_intact(player) else 0
-    # The reference has no row in `players`, so it is valid only in records up to its erasure. If an
-    # erased player plays again, they get a new reference. A later record with the old reference
-    # would show "[erased]", although nobody has erased that record's player.
-    is_erasure = (records.c.player_ref == ref) & (records.c.kind == Kind.ERASURE)
-    return db.scalar(sa.select(sa.func.min(records.c.seq + 0)).where(is_erasure)) or 0
+class _PlayerLimits:
+    """Finds the greatest number of a record that may have a player's reference."""
+
+    def __init__(self, db: sa.Connection) -> None:
+        self._db = db
+        self._limits: dict[str, float] = {}
+
+    def prefetch(self, refs: set[str]) -> None:
+        """Look up many references in one query."""
+        if len(self._limits) > _CACHED_PLAYERS:
+            self._limits.clear()
+        unknown = [ref for ref in refs if ref and ref not in self._limits]
+        for player in chain.look_up(self._db, unknown, *players.c):
+            self._limits[player.ref] = math.inf if _is_intact(player) else 0
+
+    def find(self, ref: str) -> float:
+        if ref not in self._limits:
+            self.prefetch({ref})
+        if ref not in self._limits:
+            # The reference has no row in `players`, so it is valid only in records up to its
+            # erasure. If an erased player plays again, they get a new reference. A later record
+            # with the old one would show "[erased]", although nobody has erased its player.
+            is_erasure = (records.c.player_ref == ref) & (records.c.kind == Kind.ERASURE)
+            erased_at = sa.select(sa.func.min(records.c.seq + 0)).where(is_erasure)
+            self._limits[ref] = self._db.scalar(erased_at) or 0
+        return self._limits[ref]
 
 
 def _is_intact(player: sa.Row[*tuple[Any, ...]]) -> bool:

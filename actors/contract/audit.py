@@ -93,7 +93,7 @@ Verdict = Annotated[str, _one_of(["applied", "ignored", "refused"])]
 Missed = Literal["grace", "protection", "nothing"]
 
 
-class _Object(Struct, frozen=True, omit_defaults=True):
+class _Object(Struct, frozen=True, omit_defaults=True, gc=False):
     """A JSON object."""
 
 

@@ -49,7 +49,7 @@ def elapsed(start: str, end: str) -> int:
     return parse_time(end) - parse_time(start)
 
 
-class Timeline(audit.TurnData, frozen=True, dict=True):
+class Timeline(audit.TurnData, frozen=True, dict=True, gc=True):
     """A turn's record. The module `ending` defines the terms used here."""
 
     def select[T](self, kind: type[T]) -> list[T]:

@@ -121,7 +121,7 @@ class Story:
         """Whether the engine applied the decision as it was made, and no replay has undone that."""
         return self.ending.follows_decision and not self.timeline.replay
 
-    @property
+    @cached_property
     def is_outdated(self) -> bool:
         """Whether the turn was decided only because an extension or a pause was delayed."""
         return any(
@@ -272,7 +272,7 @@ class Story:
         bank = from_seconds(opening.payload.time_bank_seconds or 0) if opening else None
         return BankUse(closing.time_bank_used_ms * MILLISECOND, bank)
 
-    @property
+    @cached_property
     def extra_ms(self) -> int:
         """The extra time for which the report holds the player responsible."""
         ending = self.ending
