@@ -113,7 +113,20 @@ def report(
     archive: ArchiveOption = None,
     amqp_url: AmqpOption = None,
 ) -> None:
-    """Report disconnects, automatic actions, extra time, protection and shadow mode."""
+    """Report disconnects, automatic actions, extra time, protection and shadow mode.
+
+    Live turns are all recorded turns that were not in shadow mode. A player has returned in time if
+    they acted or reconnected after a disconnect. An engine fallback is a covered turn that no
+    decision reached, and a decision is not confirmed if no engine has closed its turn.
+
+    An automatic action counts only if the engine reported applying it, named no other poker action
+    or card, and did not play the turn again. A late disconnect counts only if it cost the player a
+    grace period or all-in protection.
+
+    Extra time is what a player got for disconnects, after their turn timer and time bank. In a turn
+    that your failure impaired, all the time beyond the turn timer counts as free time instead. No
+    figure includes pauses or outages.
+    """
     start, end = parse_range(since, until)
     with read_archive(archive, amqp_url) as db:
         result = build_report(db, start, end, top)

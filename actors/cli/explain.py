@@ -66,8 +66,10 @@ def explain(
 ) -> None:
     """Explain how a turn ended, or list the decisions in a time range.
 
-    Select turns by any of their ids. To list decisions, give only --since, --until or both. If no
-    archive is configured or found in the current directory, or if you give --amqp without
+    Select turns by any of their ids. To list decisions, give only --since, --until or both. A
+    decision belongs to the period in which its turn ended, but its line shows its deadline.
+
+    If no archive is configured or found in the current directory, or if you give --amqp without
     --archive, this command reads a temporary copy of the broker's audit stream.
 
     Exit status: 0 if found, 1 if nothing was found, 2 for invalid input or any other error.
