@@ -1,0 +1,109 @@
+"""The list of losses after incidents that real clients go through, in virtual time."""
+
+import asyncio
+from contextlib import asynccontextmanager
+
+import pytest
+
+from actors.archive import chain, queries, stories
+from actors.archive.records import to_record
+from actors.broker.topology import AUDIT
+from actors.explain.reply import write_reply
+from seatwarden_client import Engine, Gateway
+from tests.support.archiver import new_archive
+from tests.support.audit import audit_records
+from tests.support.clients import betting_turn
+
+
+class Room:
+    """The player p1 has the turn, and p2 sits at another table on another gateway."""
+
+    def __init__(self, service, path, engine, gateways):
+        self.service, self.path, self.engine, self.gateways = service, path, engine, gateways
+        self.players = [service.player(each, f"p{n}") for n, each in enumerate(gateways, 1)]
+        for number, player in enumerate(self.players, 1):
+            player.session.join(f"t{number}", 1)
+
+    async def start(self, turn_id="u1", engine=None):
+        engine = engine or self.engine
+        await engine.open_table("t1")
+        return engine.start_turn(betting_turn(turn_id=turn_id, connected=None, street="flop"))
+
+    async def list_losses(self):
+        await asyncio.sleep(5)
+        stream = self.service._service.broker.stores[AUDIT]  # noqa: SLF001 - it has no archive
+        events = audit_records(entry.message for entry in stream.entries.values())
+        with new_archive(self.path) as archive, archive.write() as db:
+            chain.append(db, filter(None, map(to_record, events)))
+            stories.fill(db)
+            turns = queries.find_losses(db, queries.TurnFilter(), 10).turns
+        for _, story in turns:
+            assert ("fault" in write_reply(story)) == story.loss.is_certain
+        return [(story.timeline.turn_id, *story.loss) for _, story in turns]
+
+
+@asynccontextmanager
+async def open_room(service, tmp_path):
+    url = service.amqp_url
+    async with Engine(url) as engine, Gateway(url) as first, Gateway(url) as second:
+        room = Room(service, tmp_path / "a.db", engine, [first, second])
+        await asyncio.sleep(2)
+        yield room
+
+
+async def test_gateway_crashes(virtual_seatwarden, tmp_path):
+    async with open_room(virtual_seatwarden, tmp_path) as room:
+        turn = await room.start()
+        await asyncio.sleep(3)
+        await virtual_seatwarden.crash(room.gateways[0])
+        await turn
+        await asyncio.sleep(400)
+        await room.engine.start_turn(betting_turn(turn_id="u2", hand_id="h2", connected=None))
+        assert [is_certain for *_, is_certain in await room.list_losses()] == [True, True]
+
+
+@pytest.mark.parametrize("seconds", [1, 40])
+async def test_engine_crashes(virtual_seatwarden, tmp_path, seconds):
+    async with open_room(virtual_seatwarden, tmp_path) as room:
+        await room.start()
+        await asyncio.sleep(3)
+        await virtual_seatwarden.crash(room.engine)
+        await asyncio.sleep(seconds)
+        async with Engine(virtual_seatwarden.amqp_url) as successor:
+            await (await room.start("u2", successor))
+        assert await room.list_losses() == [("u2", "engine-restart", True)]
+
+
+async def test_same_engine_runs_the_table_again_after_a_failed_save(virtual_seatwarden, tmp_path):
+    async with open_room(virtual_seatwarden, tmp_path) as room:
+        turn = await room.start()
+        await asyncio.sleep(3)
+        turn.act("call")
+        await asyncio.sleep(1)
+        await (await room.start("u2"))
+        assert await room.list_losses() == [("u2", "lost-action", True)]
+
+
+@pytest.mark.parametrize("had_dropped", [False, True])
+async def test_gateway_is_deployed(virtual_seatwarden, tmp_path, had_dropped):
+    async with open_room(virtual_seatwarden, tmp_path) as room:
+        turn = await room.start()
+        room.players[0].is_silent = had_dropped
+        await asyncio.sleep(8)
+        await room.gateways[0].close()
+        await turn
+        assert await room.list_losses() == [("u1", "gateway-reset", not had_dropped)]
+
+
+async def test_proxy_fails(virtual_seatwarden, tmp_path):
+    async with open_room(virtual_seatwarden, tmp_path) as room:
+        neighbour = virtual_seatwarden.player(room.gateways[0], "p3")
+        neighbour.session.join("t1", 2)
+        turn = await room.start()
+        await asyncio.sleep(3)
+        for player in (*room.players, neighbour):
+            player.is_silent = True
+        await asyncio.sleep(60)
+        virtual_seatwarden.player(room.gateways[1], "p2").session.join("t2", 1)
+        await turn
+        assert [cause for _, cause, _ in await room.list_losses()] == ["no-gateway"]
