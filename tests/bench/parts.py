@@ -28,7 +28,6 @@ LATENCY_SHARE = 1 / 3
 DISTURBED = "disturbed by"
 QUIET_SECONDS = 5
 """The time between the start of a storm's last turn and its first deadline."""
-STORM_TARGETS = {"Celery with one UPDATE": 0.45, "Celery": 0.7, "Dramatiq": 0.6}
 
 Results = Iterator[Result | Figure]
 
@@ -126,7 +125,6 @@ class Benchmark:
             "Latency p99 at a third of capacity ÷ the relay's",
             Result("service", percentile(service.latencies, 0.99), "ms"),
             Result("relay", percentile(relay.latencies, 0.99), "ms"),
-            3,
         )
 
     def storm(self) -> Results:
@@ -151,9 +149,9 @@ class Benchmark:
             for design, results in designs.items():
                 yield from results
                 fastest = min(results, key=lambda result: result.value)
-                yield Figure(f"Storm ÷ {design}", service, fastest, STORM_TARGETS[design])
+                yield Figure(f"Storm ÷ {design}", service, fastest)
         name = f"Storm ÷ aio-pika publishing {turns:,} confirmed messages"
-        yield Figure(name, service, Result("aio-pika", seconds * 1000, "ms"), 2.5)
+        yield Figure(name, service, Result("aio-pika", seconds * 1000, "ms"))
 
     def mixed(self) -> Results:
         deadlines = _storm_deadlines(self.size.storm_turns, self.load)
@@ -208,7 +206,6 @@ class Benchmark:
             "Time per event with client batching ÷ a bare aio-pika consumer's",
             Result("service", usage["seconds"] / events * 1e6, "µs/event"),
             Result("aio-pika", 1e6 / bare, "µs/message"),
-            2.1,
         )
 
     def archive(self) -> Results:

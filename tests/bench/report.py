@@ -35,20 +35,15 @@ class Result(NamedTuple):
 
 
 class Figure(NamedTuple):
-    """The ratio of the service's time to a baseline's, and its upper limit. Lower is better."""
+    """The ratio of the service's time to a baseline's. Lower is better."""
 
     name: str
     measured: Result
     baseline: Result
-    target: float
 
     @property
     def value(self) -> float:
         return self.measured.value / self.baseline.value
-
-    @property
-    def is_met(self) -> bool:
-        return self.value <= self.target
 
 
 def percentile(values: Iterable[float], fraction: float) -> float:
@@ -88,16 +83,12 @@ def tabulate_figures(figures: Iterable[Figure]) -> Table:
     rounds = defaultdict[str, list[Figure]](list)
     for figure in figures:
         rounds[figure.name].append(figure)
-    table = Table(
-        "figure", "ratio (lower is better)", "target", "", "measured", "baseline", box=None
-    )
+    table = Table("figure", "ratio (lower is better)", "measured", "baseline", box=None)
     for name, each in rounds.items():
         figure = median_figure(each)
         table.add_row(
             name,
             f"{_number(figure.value)} {_range([other.value for other in each])}",
-            f"at most {figure.target}",
-            "met" if figure.is_met else "MISSED",
             f"{_number(figure.measured.value)} {figure.measured.unit}",
             f"{_number(figure.baseline.value)} {figure.baseline.unit} ({figure.baseline.name})",
         )

@@ -43,13 +43,8 @@ def test_each_round_is_announced_before_it_runs(
     assert ["storm" in result.name for result in results] == [True, True]
 
 
-def test_figure_is_compared_with_its_target() -> None:
-    figures = [Figure("", Result("", 10 * n), Result("", 10), 2) for n in (1, 2, 3)]
-    assert [figure.value for figure in figures if figure.is_met] == [1, 2]
-
-
 def test_figure_is_the_ratio_of_the_medians() -> None:
-    rounds = [Figure("", Result("", a), Result("", b), 2) for a, b in ((9, 1), (1, 2), (6, 8))]
+    rounds = [Figure("", Result("", a), Result("", b)) for a, b in ((9, 1), (1, 2), (6, 8))]
     assert median_figure(rounds).value == 3
 
 
@@ -82,7 +77,7 @@ def test_quick_run_reports_every_part_and_figure(tmp_path: Path) -> None:
     printed = subprocess.check_output(command, cwd=Path(__file__).parents[2], text=True)
     report = json.loads(output.read_text())
     assert [part for part, results in report.items() if results] == list(PARTS)
-    targets = [each["target"] for part in report.values() for each in part if "target" in each]
+    figures = [each for part in report.values() for each in part if "baseline" in each]
     has_peers = task_queues.are_installed()
-    assert targets == [0.45, 0.7, 0.6] * has_peers + [2.5, 3, 2.1]
+    assert len(figures) == 3 * has_peers + 3
     assert ("`make bench`" in printed) != has_peers

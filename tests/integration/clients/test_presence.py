@@ -14,6 +14,36 @@ from tests.support.clients import betting_turn, until, watch
 from tests.support.rabbitmq.proxy import Proxy
 
 
+async def play_three_turns(url):
+    """Return after how many seconds a connected, an absent and a leaving player time out."""
+
+    async def play(table_id):
+        started = loop.time()
+        await engine.start_turn(betting_turn(table_id=table_id, turn_seconds=2, connected=None))
+        return loop.time() - started
+
+    loop = asyncio.get_running_loop()
+    async with Engine(url) as engine, Gateway(url) as gateway:
+        watch(gateway, "p1").join("connected", 1)
+        leaving = watch(gateway, "p1")
+        leaving.join("leaving", 1)
+        await gateway.query("leaving", timeout_seconds=60)
+        loop.call_later(1, leaving.close)
+        return await asyncio.gather(*map(play, ("connected", "absent", "leaving")))
+
+
+async def test_turns_end_at_the_published_times_in_virtual_time(virtual_seatwarden):
+    assert await play_three_turns(virtual_seatwarden.amqp_url) == pytest.approx(
+        [5, 20, 20], abs=0.01
+    )
+
+
+@pytest.mark.slow
+@pytest.mark.seatwarden(time_scale=1)
+async def test_turns_end_at_the_same_times_on_a_broker(seatwarden):
+    assert await play_three_turns(seatwarden.amqp_url) == pytest.approx([5, 20, 20], abs=1)
+
+
 @pytest.mark.slow
 @pytest.mark.seatwarden(time_scale=1)
 async def test_only_the_player_of_a_dead_gateway_gets_grace(seatwarden: Seatwarden) -> None:
@@ -43,7 +73,7 @@ async def test_only_the_player_of_a_dead_gateway_gets_grace(seatwarden: Seatward
 
 @pytest.mark.parametrize("waits_for_pong", [False, True])
 async def test_missed_pong_loses_the_session_until_the_next_one(
-    seatwarden: Seatwarden, waits_for_pong: bool
+    virtual_seatwarden, waits_for_pong: bool
 ) -> None:
     is_reachable = asyncio.Event()
 
@@ -61,7 +91,7 @@ async def test_missed_pong_loses_the_session_until_the_next_one(
                 while (await gateway.query(table_id)).seats[0].connected != connected:  # noqa: ASYNC110
                     await asyncio.sleep(0.05)
 
-    url = seatwarden.amqp_url
+    url = virtual_seatwarden.amqp_url
     async with Engine(url) as engine, Gateway(url) as gateway:
         session = gateway.watch("p1", send_and_wait if waits_for_pong else send)
         for table_id in ("t1", "t2"):
@@ -77,15 +107,17 @@ async def test_missed_pong_loses_the_session_until_the_next_one(
         await wait_for_presence(connected=False)
 
 
-@pytest.mark.seatwarden(time_scale=1)
-async def test_server_restart_gives_time_to_return(seatwarden: Seatwarden) -> None:
+async def test_server_restart_gives_time_to_return(virtual_seatwarden) -> None:
     async def read_deadline() -> datetime:
         await gateway.flush()
         (seat,) = (await engine.query("t1")).seats
         assert seat.until
         return seat.until
 
-    async with Engine(seatwarden.amqp_url) as engine, Gateway(seatwarden.amqp_url) as gateway:
+    async with (
+        Engine(virtual_seatwarden.amqp_url) as engine,
+        Gateway(virtual_seatwarden.amqp_url) as gateway,
+    ):
         session = watch(gateway, "p1")
         session.join("t1", 1)
         await gateway.flush()
@@ -124,12 +156,11 @@ async def test_stall_stops_the_clock_and_hides_no_dead_socket(seatwarden: Seatwa
     assert after.until - before.until >= timedelta(seconds=15)
 
 
-@pytest.mark.seatwarden(time_scale=1)
-async def test_repeated_join_returns_to_a_vacated_seat(
-    seatwarden: Seatwarden, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("seatwarden_client.gateway.HEARTBEAT_TTL", 75)  # For a busy machine.
-    async with Engine(seatwarden.amqp_url) as engine, Gateway(seatwarden.amqp_url) as gateway:
+async def test_repeated_join_returns_to_a_vacated_seat(virtual_seatwarden) -> None:
+    async with (
+        Engine(virtual_seatwarden.amqp_url) as engine,
+        Gateway(virtual_seatwarden.amqp_url) as gateway,
+    ):
         session = watch(gateway, "p1")
         session.join("t1", 1)
         await gateway.flush()

@@ -2,7 +2,7 @@
 
 import asyncio
 import gc
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 
 import pytest
 
@@ -13,7 +13,7 @@ from seatwarden_client import (
     TablePaused,
     TableResumed,
 )
-from seatwarden_client.testing import Seatwarden
+from seatwarden_client._clock import utc_now
 from tests.support.clients import betting_turn, until
 
 PAUSE = TablePaused(table_id="t1")
@@ -22,10 +22,10 @@ RESUME = TableResumed(table_id="t1")
 
 @pytest.mark.parametrize("last_resume", ["before-the-turn", "during-the-turn"])
 async def test_pause_that_is_dated_before_the_last_resume(
-    seatwarden: Seatwarden, last_resume: str
+    virtual_seatwarden, last_resume: str
 ) -> None:
-    async with Engine(seatwarden.amqp_url) as engine:
-        time = datetime.now(UTC)
+    async with Engine(virtual_seatwarden.amqp_url) as engine:
+        time = utc_now()
         await engine.open_table("t1")
         turn = engine.start_turn(betting_turn(turn_seconds=600))
         if last_resume == "during-the-turn":
@@ -48,7 +48,7 @@ async def test_pause_that_is_dated_before_the_last_resume(
     assert seat.until > shown - timedelta(seconds=0.25)
 
 
-async def test_closed_or_released_table_leaves_nothing_in_memory(seatwarden: Seatwarden) -> None:
+async def test_closed_or_released_table_leaves_nothing_in_memory(seatwarden) -> None:
     async def play(table_id: str) -> None:
         await engine.open_table(table_id)
         engine.start_turn(betting_turn(table_id=table_id), on_deadline=lambda _: None)

@@ -18,14 +18,14 @@ from tests.support.clients import betting_turn, until
 
 
 @pytest.fixture
-async def old(seatwarden):
-    async with Engine(seatwarden.amqp_url) as engine, asyncio.timeout(120):
+async def old(virtual_seatwarden):
+    async with Engine(virtual_seatwarden.amqp_url) as engine:
         yield engine
 
 
 @pytest.fixture
-async def new(seatwarden):
-    async with Engine(seatwarden.amqp_url) as engine:
+async def new(virtual_seatwarden):
+    async with Engine(virtual_seatwarden.amqp_url) as engine:
         yield engine
 
 
@@ -106,22 +106,21 @@ async def test_late_reply_still_brings_the_pause(old, new, monkeypatch):
 
 
 @pytest.mark.parametrize("last_word", ["is_new", "find_paused"])
-async def test_old_pause_can_be_overruled(seatwarden, old, last_word):
+async def test_old_pause_can_be_overruled(virtual_seatwarden, old, last_word):
     await old.publish(TablePaused(table_id="t1"))
     find_paused = (lambda _: []) if last_word == "find_paused" else None
-    async with Engine(seatwarden.amqp_url, find_paused=find_paused) as engine:
+    async with Engine(virtual_seatwarden.amqp_url, find_paused=find_paused) as engine:
         await engine.open_table("t1", is_new=last_word == "is_new")
         assert not (await engine.query("t1")).paused
         assert start_turn(engine).deadline
 
 
-@pytest.mark.seatwarden(time_scale=100)
 async def test_turn_that_starts_during_another_process_pause_waits(old, new):
     staff = old
     await new.open_table("t1")
     await staff.publish(TablePaused(table_id="t1"))
     turn = new.start_turn(betting_turn(turn_seconds=0.1))
-    await asyncio.sleep(3)  # Its fallback would have come after about 1 second.
+    await asyncio.sleep(60)  # Its fallback would have come after 43 seconds.
     assert new.open_turns("t1") == [turn]
     assert turn.deadline is None
     staff.publish(TableResumed(table_id="t1"))

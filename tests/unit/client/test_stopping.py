@@ -14,7 +14,6 @@ from seatwarden_client import (
     TableClosed,
     Turn,
 )
-from seatwarden_client.testing import Seatwarden
 from tests.support.clients import betting_turn
 
 
@@ -29,13 +28,10 @@ async def stop(engine: Engine, how: str) -> None:
 
 @pytest.mark.parametrize("how", ["close", "release_table", "TableClosed"])
 async def test_last_click_is_charged_and_the_next_turn_is_not_reported(
-    seatwarden: Seatwarden,
-    monkeypatch: pytest.MonkeyPatch,
+    virtual_seatwarden,
     caplog: pytest.LogCaptureFixture,
     how: str,
 ) -> None:
-    monkeypatch.setattr("seatwarden_client._lag.STALL_SECONDS", 600)
-    monkeypatch.setattr("seatwarden_client._time_bank.WAIT_SECONDS", 20)
     in_bank = asyncio.Event()
     charges: list[int] = []
 
@@ -49,7 +45,7 @@ async def test_last_click_is_charged_and_the_next_turn_is_not_reported(
         engine.start_turn(betting_turn(seat=2, hand_id="h2", turn_id="u2", turn_seconds=600))
         charges.append(used_ms)
 
-    url = seatwarden.amqp_url
+    url = virtual_seatwarden.amqp_url
     async with Engine(url) as observer, Engine(url, on_event=observe) as engine:
         await engine.query("t1", timeout_seconds=60)
         event = betting_turn(turn_seconds=1, time_bank_seconds=100)
@@ -65,9 +61,9 @@ async def test_last_click_is_charged_and_the_next_turn_is_not_reported(
     assert [record for record in caplog.records if record.levelname == "ERROR"] == []
 
 
-async def test_shadow_mode_passes_the_engines_own_timeout(seatwarden: Seatwarden) -> None:
+async def test_shadow_mode_passes_the_engines_own_timeout(virtual_seatwarden) -> None:
     apply = Mock()
-    async with Engine(seatwarden.amqp_url, shadow=True) as engine:
+    async with Engine(virtual_seatwarden.amqp_url, shadow=True) as engine:
         turn = engine.start_turn(betting_turn(), on_outcome=apply)
         engine.start_turn(betting_turn(seat=2, turn_id="u2"), on_outcome=apply)
         assert turn.act("fold", by="engine")
@@ -75,8 +71,8 @@ async def test_shadow_mode_passes_the_engines_own_timeout(seatwarden: Seatwarden
 
 
 async def test_release_succeeds_if_its_events_are_confirmed_while_the_engine_closes(
-    seatwarden: Seatwarden,
+    virtual_seatwarden,
 ) -> None:
-    async with Engine(seatwarden.amqp_url, drain_seconds=60) as engine:
+    async with Engine(virtual_seatwarden.amqp_url, drain_seconds=60) as engine:
         engine.start_turn(betting_turn())
         await asyncio.gather(engine.release_table("t1"), engine.close())

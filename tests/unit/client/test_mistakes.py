@@ -8,7 +8,6 @@ from typing import Any
 import pytest
 
 from seatwarden_client import DiscardTurn, Engine, Gateway, TablePaused, events
-from seatwarden_client.testing import Seatwarden
 from tests.support.clients import betting_turn, watch
 
 TURN = betting_turn()
@@ -36,8 +35,11 @@ GATEWAY_MISTAKES: list[Callable[[Any], object]] = [
 ]
 
 
-async def test_invalid_calls_publish_nothing(seatwarden: Seatwarden) -> None:
-    async with Engine(seatwarden.amqp_url) as engine, Gateway(seatwarden.amqp_url) as gateway:
+async def test_invalid_calls_publish_nothing(virtual_seatwarden) -> None:
+    async with (
+        Engine(virtual_seatwarden.amqp_url) as engine,
+        Gateway(virtual_seatwarden.amqp_url) as gateway,
+    ):
         for client, mistakes in ((engine, ENGINE_MISTAKES), (gateway, GATEWAY_MISTAKES)):
             for mistake in mistakes:
                 with pytest.raises((TypeError, ValueError)):
@@ -56,14 +58,14 @@ async def test_invalid_calls_publish_nothing(seatwarden: Seatwarden) -> None:
         assert turn.act("discard")
 
 
-async def test_failing_deadline_callback_does_not_end_the_countdown(seatwarden: Seatwarden) -> None:
+async def test_failing_deadline_callback_does_not_end_the_countdown(virtual_seatwarden) -> None:
     shown = asyncio.Queue[object]()
 
     def show(deadline: object) -> None:
         shown.put_nowait(deadline)
         raise OSError
 
-    async with Engine(seatwarden.amqp_url) as engine, asyncio.timeout(30):
+    async with Engine(virtual_seatwarden.amqp_url) as engine, asyncio.timeout(30):
         turn = engine.start_turn(TURN, on_deadline=show)
         assert turn.deadline == await shown.get() is not None
         engine.publish(TablePaused(table_id="t1"))
