@@ -4,6 +4,27 @@ Each is a CloudEvent whose id and bytes depend only on its content, so consumers
 duplicates. Class and field docstrings become the descriptions in the JSON Schemas.
 """
 
+# -- Adding a field to an output
+#
+# An *output* is a message from the service, such as `decision.made`. Outputs are stored in the
+# journal, so after an upgrade, the new release reads outputs that lack your field. That happens in
+# two ways:
+#
+# - A decided turn keeps its `decision.made`, which the new release must be able to decode.
+# - If an output had not been sent yet, the shard's next owner publishes it exactly as the previous
+#   release encoded it.
+#
+# To add a field:
+#
+# 1. Add the field with a docstring in `statecharts/messages/outputs.py`. Give it a default, usually
+#    `Omissible[...] = None`. If the field were required, a worker could not restore a shard with a
+#    turn that the previous release had decided.
+# 2. Set it where the output is built, usually in `statecharts/actions.py`, and check it in a
+#    scenario or test.
+# 3. Add it to the Python client (`outputs.py`) and the Node.js client (`events.d.ts`). Make it
+#    optional, because a client may be used with older workers, which do not send it.
+# 4. Run `make schemas`, and describe it in `deploy/docs/protocol.md` if a backend has to act on it.
+
 from functools import lru_cache
 from hashlib import sha256
 from typing import Annotated, Any, ClassVar, Literal, Self, TypeVar

@@ -224,7 +224,7 @@ def test_this_release_is_recorded_with_every_kind_of_record(archive_url: str) ->
     restore(RELEASES[-1], archive_url)
     with Archive(archive_url) as archive, archive.read() as db:
         kinds = set(db.scalars(sa.select(records.c.kind)))
-    assert kinds == set(Kind) - ({Kind.REPLAY} if RELEASES[-1] == "2.0.0" else set())
+    assert kinds == set(Kind)
 
 
 @pytest.mark.parametrize(
