@@ -1,7 +1,7 @@
 """Store the judgements about each turn, which the report, exports and the list of losses read.
 
 The table `stories` is outside the hash chain, so a release can fill it for old records, or define a
-judgement anew. Its revision must then empty the table.
+judgement again. Its revision must then empty the table.
 `verification` derives its rows again from the records.
 
 The rows always cover one unbroken range of the chain. `fill` extends that range to each new record.

@@ -62,7 +62,7 @@ list_sqlite() {
 }
 
 # Fails if the new backup lacks records of the previous one, as it does after the archive was lost
-# and created anew. Records are numbered without gaps, each hash covers all earlier records, and a
+# and created again. Records are numbered without gaps, each hash covers all earlier records, and a
 # prune deletes the oldest records and appends one of its own. The arguments list a backup.
 require_previous_records() {
     [ -e "$previous" ] || return 0

@@ -34,8 +34,8 @@ def shipped_files() -> Iterator[Path]:
 
 def test_only_the_manifests_contain_a_version() -> None:
     versions = "|".join(re.escape(version_of(manifest)) for manifest in MANIFESTS)
-    # A range such as ^1.2.3 or >=1.2.3 belongs to a dependency.
-    pattern = re.compile(rf"(?<![\d.^~])(?<![<>~]=)({versions})(?!\.?\d)")
+    # A range such as ^1.2.3 or >=1.2.3 belongs to a dependency, and AsyncAPI has its own version.
+    pattern = re.compile(rf"(?<![\d.^~])(?<![<>~]=)(?<!asyncapi: )({versions})(?!\.?\d)")
     counts = {
         file: len(pattern.findall(file.read_text("utf-8", "replace"))) for file in shipped_files()
     }

@@ -5,7 +5,9 @@ import time
 
 import pytest
 
+from seatwarden_client import Gateway
 from seatwarden_client.testing import Seatwarden
+from tests.support.clients import watch
 from tests.support.fastapi_backend import fastapi_backend
 
 pytestmark = pytest.mark.seatwarden(time_scale=1)
@@ -29,7 +31,8 @@ async def test_fastapi_recipe(url: str) -> None:
         await socket.close()
         return text, time.monotonic() - started
 
-    async with fastapi_backend(url) as (_, connect):
+    async with Gateway(url) as other, fastapi_backend(url) as (_, connect):
+        watch(other, "bystander").join("elsewhere", 1)  # Otherwise the two losses begin a hold.
         acted, lost = await asyncio.gather(
             play("acted", {"turn": "{} {} call", "ping": "pong"}), play("lost", {})
         )

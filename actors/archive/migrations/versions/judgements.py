@@ -1,4 +1,4 @@
-"""Create the table `stories` anew, with every judgement about a turn. The archiver fills it."""
+"""Create the table `stories` again, with every judgement about a turn. The archiver fills it."""
 
 import sqlalchemy as sa
 from alembic import op
