@@ -249,7 +249,7 @@ async def test_gateway_drops_only_the_player_who_stops_reading(room: Room) -> No
         bob.socket.transport.resume_reading()
         await bob.reading
         await ann.socket.send("ring h1.0 call")
-        while await anns_link.recv() != "ring h1.0 call":
+        while await anns_link.recv() != "click ring h1.0 call":
             pass
         async with connect(f"ws://127.0.0.1:{room.port}/ann", proxy=None) as compressing:
             assert compressing.protocol.extensions == []

@@ -39,7 +39,7 @@ class Site:
 
     def click(self, action):
         """Return the message by which Ann answers her latest prompt."""
-        return f"ring {self.messages[-1]['step']} {action}"
+        return f"click ring {self.messages[-1]['step']} {action}"
 
     def actions(self):
         with closing(sqlite3.connect("room.db")) as database:

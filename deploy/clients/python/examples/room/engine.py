@@ -91,10 +91,10 @@ class Room:
                 self.engine.publish(HandEnded(table_id=table.id, hand_id=hand.id))
 
     def receive(self, player_id: str, message: str) -> None:
-        """Handle a player's click `TABLE STEP ACTION`, or the `hello` of their new socket."""
+        """Handle `click TABLE STEP ACTION`, or the `hello` of a player's new socket."""
         seats = find_seats(player_id)
         match message.split():
-            case [table_id, step, action] if table_id in seats:
+            case ["click", table_id, step, action] if table_id in seats:
                 self.engine.click(table_id, player_id, step, action)
             case ["hello"]:
                 for table_id in seats:

@@ -59,8 +59,9 @@ class Link:
 
     def click(self, message: str) -> None:
         """Send the engine a click, and remember it for the next engine."""
-        self._clicks.append(message)
-        self._send(message)
+        click = f"click {message}"  # Otherwise a player could flood their table with `hello`.
+        self._clicks.append(click)
+        self._send(click)
 
     def _send(self, message: str) -> None:
         if self._engine:
