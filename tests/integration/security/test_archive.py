@@ -307,7 +307,7 @@ def test_the_recommended_check_detects_an_edit_of_an_old_record(site: Site, tmp_
         row["hash"] = chain.record_hash(row)
         db.execute(records.update().where(records.c.seq == 3).values(row))
     result = run(weekly)
-    assert (result.returncode, b"record_altered" in result.stderr) == (1, True)
+    assert (result.returncode, b"record 3 " in result.stderr) == (1, True)
 
     # The quick check cannot see the edit, so it must name the records that it left out.
     saved = (tmp_path / "heads.txt").read_text().splitlines()[-1]

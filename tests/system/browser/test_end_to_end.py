@@ -175,7 +175,7 @@ async def check_chart(tab: Tab) -> None:
 
 async def check_turn_lookup(tab: Tab) -> None:
     page = await tab.open("/turn")
-    links = page.locator("#results a")
+    links = page.locator("#result-table a")
     await expect(links).to_have_count(len(TABLES))  # the latest decisions
     await page.get_by_role("searchbox").fill(PLAYER)
     await page.keyboard.press("Enter")
