@@ -231,14 +231,18 @@ class GatewayMonitor:
         # Do not add up the gateways' losses. One player with a socket at each of two gateways would
         # then count as two.
         together = [item for item in served if item.served_at >= last.served_at - TOGETHER]
-        has_lost_group = any(gateway.lost > 1 for gateway in together)
+        if any(gateway.lost > 1 for gateway in together):
+            return LastService(last.served_at, Impairment.GATEWAY_RESET)
 
-        failure = None
-        if has_lost_group or last.status in (GatewayStatus.RESET, GatewayStatus.STOPPED):
-            failure = Impairment.GATEWAY_RESET
-        elif last.status is not GatewayStatus.LIVE:
-            failure = Impairment.GATEWAY_SILENT
-        return LastService(last.served_at, failure)
+        # The end of a gateway that had long been empty lost no player. It matters only if no other
+        # gateway runs. Otherwise a deploy at night would make the turns of absent players wait.
+        had_emptied = last.seen_at - last.served_at > TOGETHER
+        entrances = self._gateways.values() if had_emptied else [last]
+        if any(gateway.status is GatewayStatus.LIVE for gateway in entrances):
+            return LastService(last.served_at, None)
+        if last.status in (GatewayStatus.RESET, GatewayStatus.STOPPED):
+            return LastService(last.served_at, Impairment.GATEWAY_RESET)
+        return LastService(last.served_at, Impairment.GATEWAY_SILENT)
 
     def has_lapsed(self, heartbeat: Event, arrival: int, outages: tuple[Interval, ...]) -> bool:
         """Return whether a live gateway's next heartbeat was sent after its last one had expired.

@@ -169,6 +169,17 @@ async def test_lone_player_drops_just_after_a_deploy(room):
     assert await room.ends_at() == pytest.approx(25, abs=0.1)
 
 
+async def test_deploy_after_the_room_has_emptied(room):
+    old = await room.add_gateway(1)
+    await asyncio.sleep(2)
+    room.drop_sockets("closed")
+    await asyncio.sleep(20)
+    await room.add_gateway()
+    await old.close()
+    await room.start_turn()
+    assert await room.ends_at() == pytest.approx(25, abs=0.1)
+
+
 async def test_room_empties_one_by_one(room):
     await room.add_gateway(3)
     await room.start_turn()
