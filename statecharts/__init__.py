@@ -13,8 +13,7 @@ the table `t1`, and 5 seconds later the player disconnects:
 ...     }).encode())
 >>> start = make_event(
 ...     "turn.started", "2026-01-31T20:15:00Z", hand_id="h1", turn_id="u1", player_id="ann",
-...     turn_seconds=20, time_bank_seconds=10, format="cash", to_call=100, big_blind=100,
-...     contributed=200, pots=[700],
+...     turn_seconds=20, format="cash", to_call=100, big_blind=100, contributed=200, pots=[700],
 ... )
 >>> disconnect = make_event(
 ...     "player.disconnected", "2026-01-31T20:15:05Z", player_id="ann", session_id="s1",
@@ -39,10 +38,9 @@ call `step` with `TimerFired`. Pass the deadline as the time, even if your timer
 ...     result = step(seat, TimerFired(fired_at=due), due, policy, context)
 ...     seat, context = result.seat, result.context
 ...     print(to_rfc3339(due), seat.state)
-2026-01-31T20:15:20.000000Z time_bank
-2026-01-31T20:15:30.000000Z buffer
-2026-01-31T20:15:33.000000Z disconnection_grace
-2026-01-31T20:15:58.000000Z auto_action
+2026-01-31T20:15:20.000000Z buffer
+2026-01-31T20:15:23.000000Z disconnection_grace
+2026-01-31T20:15:48.000000Z auto_action
 >>> decision = result.messages()[0]
 >>> print(decision.action, decision.rule)
 fold grace-expired

@@ -27,7 +27,7 @@ MAX_ATTEMPTS = 5
 MAX_SUSPECTS = 4096
 """The most suspects whose attempts a journal record holds."""
 RETRY_SECONDS = 0.25
-"""The base of the delay between a takeover and a suspect's retry. Each failure doubles it."""
+"""The base of the delay between a handover and a suspect's retry. Each failure doubles it."""
 
 
 class PoisonGuard:
