@@ -204,6 +204,22 @@ async def test_program_that_repeats_a_call_after_each_error_lets_the_engine_clos
     assert game.saved == ["call"]
 
 
+async def test_program_that_repeats_closing_a_taken_table_lets_other_tables_save(engine, url):
+    await engine.open_table("t1")
+    game = Game(engine)
+    await game.run_and_call("t2")
+    async with Engine(url) as successor:
+        await successor.open_table("t1")
+    with pytest.raises(TableStoppedError):
+        await engine.run_until(asyncio.Event().wait())
+    failures = 0
+    while not game.saved:
+        with pytest.raises(TableStoppedError):
+            await STOPS["TableClosed"](engine)
+        failures += 1
+        assert failures < 2000
+
+
 async def test_run_until_fails_only_for_a_table_that_was_taken(engine, url):
     for table_id in ("t1", "t2"):
         await engine.open_table(table_id)

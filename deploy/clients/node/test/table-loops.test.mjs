@@ -214,6 +214,24 @@ for (const [name, call] of Object.entries(RETRIED_CALLS)) {
   });
 }
 
+test('a program that repeats table.closed after a failed save lets other tables save', async (t) => {
+  const { engine } = await start(t);
+  t.hasUnsavedAction = true;
+  const failing = newGame(engine);
+  const other = newGame(engine);
+  const run = engine.runTable('t1', failing.play, NEW);
+  engine.runTable('t2', other.play, NEW);
+  await failing.click('t1');
+  await other.click('t2');
+  failing.database.reject(new RangeError());
+  await assert.rejects(run.wait(), RangeError);
+  setTimeout(other.database.resolve, 20);
+  for (let attempt = 0; !other.saved.length; attempt++) {
+    assert.ok(attempt < 2000);
+    await assert.rejects(STOPS['table.closed'](engine), { code: 'unsaved' });
+  }
+});
+
 test('a repeated attempt to open a table keeps its date', async (t) => {
   const results = [null, null, []];
   const { engine } = await start(t, { findPaused: () => results.shift() });
