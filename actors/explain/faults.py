@@ -14,6 +14,7 @@ from actors.contract.audit import NOT_COVERED, CutOff, Outage
 from actors.explain.connection import Connection
 from actors.explain.ending import Ending, How
 from actors.explain.record import Timeline
+from statecharts.admission import Admission
 from statecharts.base.states import Impairment, Trigger
 from statecharts.model.presence import Presence
 
@@ -53,6 +54,11 @@ def was_restarted(timeline: Timeline, ending: Ending) -> bool:
     return ending.source not in (None, timeline.opening.source)
 
 
+def is_outdated(timeline: Timeline) -> bool:
+    """Return whether a turn was decided only because an extension or a pause was delayed."""
+    return any(event.transition_id == Admission.MISSED_BY_DECISION.id for event in timeline.events)
+
+
 def _find_engine_faults(
     timeline: Timeline, ending: Ending, connection: Connection
 ) -> Iterator[Fault]:
@@ -90,6 +96,11 @@ def _find_service_faults(
                 item.effective_time for item in timeline.events if item.type in _DELAYABLE_EVENTS
             ]
         yield Fault(facts.impairment, any(connection.was_connected(time, time) for time in times))
+    # The service had decided too early, so it gave no grace for a drop in the rest of the turn.
+    change = connection.late_change
+    has_dropped = change and not change.is_return and change.time < ending.at
+    if has_dropped and ending.is_delayed and is_outdated(timeline):
+        yield Fault(Impairment.LATE_EVENT, is_certain=True)
     yield from _find_gateway_faults(timeline, connection, facts.impairment)
     yield from _find_late_reports(ending, connection)
 

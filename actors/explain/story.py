@@ -26,7 +26,7 @@ from actors.contract.audit import (
 )
 from actors.explain.connection import Connection
 from actors.explain.ending import NOTABLE_DELAY, REPLACED, Ending, How, find_ending
-from actors.explain.faults import Fault, find_faults, was_restarted
+from actors.explain.faults import Fault, find_faults, is_outdated, was_restarted
 from actors.explain.record import HIDDEN_CARD, Json, Timeline, elapsed
 from actors.explain.stops import Stops, measure_stops, select_late_resumes
 from statecharts.admission import Admission
@@ -124,9 +124,7 @@ class Story:
     @cached_property
     def is_outdated(self) -> bool:
         """Whether the turn was decided only because an extension or a pause was delayed."""
-        return any(
-            event.transition_id == Admission.MISSED_BY_DECISION.id for event in self.timeline.events
-        )
+        return is_outdated(self.timeline)
 
     @property
     def adjustments(self) -> list[Event]:

@@ -10,6 +10,7 @@ from actors.archive.queries import TurnFilter
 from actors.archive.report import build_report
 from actors.archive.verification import verify
 from actors.explain.ending import How
+from actors.explain.faults import Fault
 from actors.explain.record import HIDDEN_CARD, HIDDEN_OTHER_CARD
 from actors.timeline import audit_messages
 from actors.timeline.hands import HandEnd
@@ -103,6 +104,8 @@ def test_disconnect_in_an_extension_that_the_decision_missed(tmp_path: Path) -> 
     [[page]] = search(tmp_path / "a.db", driver, 0)
     assert "20:15:30" in page["reply"]
     assert "20:15:20.000" not in " ".join(page["explanation"])  # The turn did not end then.
+    # The reply admits the delay, so the turn must be in the list of losses.
+    assert read_story(page["record"]).loss == Fault("late-event", is_certain=True)
 
 
 @pytest.mark.parametrize("start", [TOURNAMENT, REFUSED, STARTED])
