@@ -168,7 +168,10 @@ class Api:
 
     async def _turns_as_csv(self, request: Request) -> Response:
         page = await self._search_turns(request, turns.MAX_CSV_TURNS, None)
-        headers = {"Content-Disposition": 'attachment; filename="turns.csv"'}
+        # A spreadsheet has no place for the page's warnings, so the file's name carries them.
+        is_whole = page["is_complete"] and not page["warnings"]
+        name = "turns.csv" if is_whole else "turns-incomplete.csv"
+        headers = {"Content-Disposition": f'attachment; filename="{name}"'}
         return Response(turns.format_csv(page), headers=headers, media_type="text/csv")
 
     async def _search_turns(

@@ -14,10 +14,10 @@ from urllib.parse import urlsplit
 import pytest
 
 from actors.broker.node import Installation
-from seatwarden_client import Engine, TablePaused, TableResumed
+from seatwarden_client import Engine, Gateway, TablePaused, TableResumed
 from seatwarden_client.testing import Seatwarden
 from tests.support.cli import invoke
-from tests.support.clients import PYTHON_EXAMPLES
+from tests.support.clients import PYTHON_EXAMPLES, watch
 from tests.support.rabbitmq.proxy import Proxy
 from tests.support.service import Service
 from tests.system.deployment.broker import VHOST, deploy
@@ -118,7 +118,12 @@ async def test_tables_keep_playing(server: str, seatwarden: Seatwarden) -> None:
             await bot.next("end .* decision")
 
     loop, broker_port = asyncio.get_running_loop(), urlsplit(seatwarden.amqp_url).port or 0
-    async with asyncio.timeout(180), Proxy(broker_port) as proxy:
+    async with (
+        asyncio.timeout(180),
+        Proxy(broker_port) as proxy,
+        Gateway(seatwarden.amqp_url) as other,
+    ):
+        watch(other, "bystander").join("elsewhere", 1)  # Otherwise the players' loss begins a hold.
         url = seatwarden.amqp_url.replace(f":{broker_port}", f":{proxy.port}")
         async with running(server, url) as ports:
             await asyncio.gather(

@@ -38,6 +38,8 @@ async def test_decision_that_is_not_archived_reveals_a_stopped_archiver(
     assert (await console.get(TURN)).json["reason"] == "pending"
     assert not (await console.get("/api/turns?q=p1")).json["is_complete"]
     assert not (await console.get("/api/decisions")).json["is_complete"]
+    download = await console.get("/api/turns.csv?q=p1")
+    assert "turns-incomplete.csv" in download.headers["content-disposition"]
     assert (await console.get("/api/turns?q=p1&until=2026-03-01 12:00")).json["is_complete"]
     await console.update_archive()
     await wait_for_problems(console)
