@@ -120,7 +120,7 @@ async def wait_until_healthy(program: Program, process: Process) -> None:
 
 
 async def play_turn(url: str) -> str:
-    """Sit at a table of the guide's backend until the service decides a turn, and return its id."""
+    """Sit at a table of the guide's backend until a turn is decided, and return its hand's id."""
     (port,) = free_ports(1)
     argv = (sys.executable, str(DEPLOY / "clients/python/examples/backend.py"), url, str(port))
     async with Process(argv, {"TURN_SECONDS": "1", "PATH": os.defpath}) as backend:
@@ -133,12 +133,12 @@ async def play_turn(url: str) -> str:
                     match line.decode().split():
                         case ["ping"]:
                             writer.write(b"pong\n")
-                        case ["end", turn_id, _, "decision"]:
-                            return str(turn_id)
+                        case ["end", step, _, "decision"]:
+                            return step.partition(".")[0]
         pytest.fail(f"the service decided no turn:\n{backend.log.read_text()}")
 
 
-async def check_console(program: Program, process: Process, site: Site, turn_id: str) -> None:
+async def check_console(program: Program, process: Process, site: Site, hand_id: str) -> None:
     token = (site.checkout / "deploy/secrets/console_token").read_text().strip()
 
     def api(path: str) -> Any:
@@ -149,6 +149,8 @@ async def check_console(program: Program, process: Process, site: Site, turn_id:
         return bool(overview.get("workers")) and not (overview["errors"] or overview["loading"])
 
     assert get(url_of(program, CONSOLE, "/api/overview"))[0] == 401
+    await process.wait_until(lambda: api(f"turns?q={hand_id}").get("turns"))
+    turn_id = api(f"turns?q={hand_id}")["turns"][0]["turn_id"]
     await process.wait_until(lambda: api(f"turn?table=t1&turn={turn_id}").get("explanation"))
     await process.wait_until(is_current)
     assert api("dead-letters")
@@ -180,17 +182,17 @@ async def test_turn_is_decided_and_shown(
         for program, process in running:
             await wait_until_healthy(program, process)
 
-        turn_id = await play_turn(deployed_node.url("backend"))
+        hand_id = await play_turn(deployed_node.url("backend"))
         if platform.example:
             assert (await execute(platform.example)).endswith(FIRST_TURN_OUTCOME)
 
         for program, process in running:
             if program.command[1] == "console":
-                await check_console(program, process, site, turn_id)
+                await check_console(program, process, site, hand_id)
             elif program.command[1] == "run":
                 assert "house" in process.logged("starting")[0]["custom_policies"]
                 assert not process.logged("shard_data_lost")  # A first start must page nobody.
-        assert turn_id in await operate("explain", "--turn", turn_id)
+        assert hand_id in await operate("explain", "--hand", hand_id)
         head = await operate("archive", "verify")
         await operate("archive", "verify", "--head", head.strip())
         settings = dict(line.split("=", 1) for line in (await operate("config")).splitlines())
