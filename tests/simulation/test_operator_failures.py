@@ -261,7 +261,9 @@ def test_without_a_failure_no_time_is_free_or_unreported(name: str, data: st.Dat
     assert ending.impairment is None
     # Everybody gets the wait for events in transit. Any other time has to be accounted for.
     wait = max(world.policy.buffer, world.policy.report_wait) // 1000
-    beyond = min(world.action, ending.decided - 2 * TRANSIT) - TURN_TIME - world.tick_delay
+    # The worker's slow link also delays the commit and the decision on its way to the engine.
+    latency = 3 * world.tick_delay
+    beyond = min(world.action, ending.decided - 2 * TRANSIT) - TURN_TIME - latency
     charges = ending.charges
     if beyond - charges.time_bank > wait:
         assert charges.time_bank + charges.reported_extra_time >= beyond - ROUNDING
