@@ -27,6 +27,16 @@ async function startServer(port) {
 // playing, which counts as the operator's failure and moves its deadlines.
 const unused = await Promise.all(PORTS.split(',').map(startServer));
 
+// Each test ends by stopping servers that have players. Without a player who stays, that would begin
+// a hold, which can give the next test's turn more time.
+const lobby = unused.pop();
+const bystander = io(`http://127.0.0.1:${lobby.port}`, { auth: { table: 'lobby', seat: 0 } });
+await once(bystander, 'countdown');
+after(() => {
+  bystander.close();
+  lobby.server.kill();
+});
+
 function serve(t) {
   const { port, server } = unused.pop();
   t.after(() => server.kill());
