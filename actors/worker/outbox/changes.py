@@ -40,7 +40,7 @@ class ChangeBatcher:
 
     def __init__(self) -> None:
         self._asking: OrderedDict[str, None] = OrderedDict()
-        """The keys of the recipients that have asked, the least recently heard first."""
+        """The keys of the recipients that have asked, in the order of their latest request."""
         self._last_single: dict[str, int] = {}
         """By key, the number of the recipient's latest single change, until that is confirmed."""
 

@@ -1,7 +1,7 @@
 // An engine's tables, and what it learns about them from the service.
 //
 // The engine that opened a table last runs it. Each engine sends the time of its opening with its turns, pauses and
-// queries, and the service tells any engine with an earlier time to stop.
+// queries, and the service sends `table.taken` to any engine with an earlier time.
 //
 // Another process may pause a table: an earlier engine, or a tool of the staff. The engine then *adopts* that pause,
 // and asks the service from time to time whether it has ended.

@@ -32,7 +32,7 @@ from seatwarden_client._virtual import Player, VirtualSeatwarden, serve
 _virtual_fixture: Callable[..., Any]
 try:
     from pytest_asyncio import fixture as _async_fixture
-except ImportError:  # pytest then tells the user of an async test to install it.
+except ImportError:  # For an async test, pytest then asks the user to install it.
     _virtual_fixture = pytest.fixture()
 else:
     _virtual_fixture = _async_fixture(loop_scope="function")

@@ -97,7 +97,7 @@ class Outcomes:
                 " VALUES (%s, %s, %s, %s, %s, %s) ON CONFLICT (table_id, step) DO NOTHING",
                 [*ids, outcome.action, outcome.card, outcome.data],
             )
-            if inserted.rowcount:  # Otherwise whoever inserted the row has charged the time bank.
+            if inserted.rowcount:  # Otherwise an earlier save has charged the time bank.
                 database.execute(
                     "UPDATE players SET bank_ms = GREATEST(0, bank_ms - %s) WHERE id = %s",
                     [used_ms, turn.event.player_id],
