@@ -50,7 +50,7 @@ class Stream:
         wait_until(lambda: self._eval(leader) != old, "a new leader")
 
     def forget_channels(self) -> None:
-        """Tell the coordinator what a broken link does: the virtual host's channels are gone."""
+        """Imitate a broken link for the coordinator: the virtual host's channels are gone."""
         self._eval(
             "[{ok, _, _} = ra:process_command("
             "   {rabbit_stream_coordinator, node()}, {down, Channel, noconnection})"
