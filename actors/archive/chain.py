@@ -121,10 +121,20 @@ def append(connection: sa.Connection, new: Iterable[Record]) -> int:
             head = record_hash(row)
             row["hash"] = head
             rows.append(row)
-        if rows:
-            connection.execute(records.insert(), rows)
+        insert(connection, records, rows)
     connection.execute(state.update().values(head_seq=seq, head_hash=head))
     return int(seq - start)
+
+
+def insert(connection: sa.Connection, table: sa.Table, rows: list[dict[str, Any]]) -> None:
+    """Insert rows in order. Each has all the table's columns."""
+    if connection.dialect.name == "postgresql":
+        # One statement for all rows, because PostgreSQL would otherwise plan one for each row.
+        arrays = [sa.literal([row[c.name] for row in rows], sa.ARRAY(c.type)) for c in table.c]
+        values = sa.select(*map(sa.func.unnest, arrays))
+        connection.execute(table.insert().from_select(table.c.keys(), values))
+    elif rows:
+        connection.execute(table.insert(), rows)
 
 
 def _drop_duplicates(connection: sa.Connection, batch: Iterable[Record]) -> list[Record]:
@@ -165,8 +175,7 @@ def _register_players(connection: sa.Connection, batch: Iterable[Record]) -> dic
         salt = secrets.token_bytes(16)
         refs[id_] = player_ref(id_, salt)
         rows.append({"ref": refs[id_], "player_id": id_, "salt": salt})
-    if rows:
-        connection.execute(players.insert(), rows)
+    insert(connection, players, rows)
     return refs
 
 
