@@ -50,6 +50,7 @@ _TYPES: Mapping[Kind, Any] = {
     Kind.DECISION: _Message[DecisionFields],
     Kind.LATE_DISCONNECT: audit.LateDisconnectRecord,
     Kind.LATE_RECONNECT: audit.LateReconnectRecord,
+    Kind.LATE_HOLD: audit.LateHoldRecord,
     Kind.REPLAY: audit.ReplayRecord,
     Kind.COMPARISON: audit.ComparisonRecord,
     Kind.MOVED_DEADLINE: _Message[_MovedDeadline],

@@ -50,6 +50,7 @@ _KINDS = {
     timeline.TYPE: Kind.TURN,
     late_reports.DISCONNECT_TYPE: Kind.LATE_DISCONNECT,
     late_reports.RECONNECT_TYPE: Kind.LATE_RECONNECT,
+    late_reports.HOLD_TYPE: Kind.LATE_HOLD,
     replays.TYPE: Kind.REPLAY,
     shadow.TYPE: Kind.COMPARISON,
     gaps.TYPE: Kind.GAP,

@@ -15,12 +15,13 @@ REVISION = "0003"
 
 
 class Kind(StrEnum):
-    """The kinds of record. The first eight concern one turn."""
+    """The kinds of record. The first nine concern one turn."""
 
     TURN = "turn"
     DECISION = "decision"
     LATE_DISCONNECT = "late_disconnect"
     LATE_RECONNECT = "late_reconnect"
+    LATE_HOLD = "late_hold"
     REPLAY = "replay"
     COMPARISON = "comparison"
     MOVED_DEADLINE = "moved_deadline"

@@ -20,13 +20,13 @@ import sqlalchemy as sa
 from msgspec.structs import asdict
 
 from actors.archive.bodies import read_body
-from actors.archive.chain import BATCH_SIZE, decompress
+from actors.archive.chain import BATCH_SIZE, decompress, insert
 from actors.archive.schema import BOUNDS, Kind, records, stories, turn_key
 from actors.contract import audit
 from actors.explain.record import parse_time
 from actors.explain.story import Story
 
-KINDS = (Kind.TURN, Kind.LATE_DISCONNECT, Kind.LATE_RECONNECT, Kind.REPLAY)
+KINDS = (Kind.TURN, Kind.LATE_DISCONNECT, Kind.LATE_RECONNECT, Kind.LATE_HOLD, Kind.REPLAY)
 """The kinds of record that have a row."""
 _EMPTY_ROW: dict[str, Any] = dict.fromkeys(stories.c.keys())
 # The expression makes the database walk the chain, instead of sorting all records of a kind.
@@ -37,14 +37,14 @@ _BODIES = sa.select(records.c.seq, records.c.id, records.c.kind, records.c.body)
 def derive_row(record: Any) -> dict[str, Any]:  # noqa: ANN401 - a result of `read_body`
     """Return the row for a record of one of the `KINDS`, with None as its `seq`."""
     data = record.data
+    if isinstance(record, audit.LateDisconnectRecord | audit.LateHoldRecord):
+        return _EMPTY_ROW | {"loss_time": parse_time(record.time)}
     match data:
         case audit.ReplayData():
             start = parse_time(data.started_at)
             return _EMPTY_ROW | {"replay_of": turn_key(asdict(data)), "replay_of_start": start}
         case audit.LateReconnectData(in_time=False):
             return dict(_EMPTY_ROW)
-        case audit.LateDisconnectData():
-            return _EMPTY_ROW | {"loss_time": parse_time(record.time)}
         case audit.LateReconnectData():
             times = {"loss_time": record.time, "reconnected_at": data.reconnected_at}
             return _EMPTY_ROW | {name: parse_time(time) for name, time in times.items()}
@@ -103,7 +103,7 @@ def fill(db: sa.Connection, known: Mapping[str, dict[str, Any]] = frozendict()) 
     query = _BODIES.order_by(records.c.seq).limit(BATCH_SIZE)
     last = last_filled(db)
     while batch := db.execute(query.where(records.c.seq > last)).all():
-        db.execute(stories.insert(), [_read_row(row, known.get(row.id)) for row in batch])
+        insert(db, stories, [_read_row(row, known.get(row.id)) for row in batch])
         last = batch[-1].seq
 
 
@@ -130,8 +130,7 @@ def add_older(db: sa.Connection, rows: list[dict[str, Any]]) -> None:
     """
     oldest = db.scalar(sa.select(sa.func.min(records.c.seq))) or 0
     first = first_filled(db)
-    if missing := [row for row in rows if oldest <= row["seq"] < first]:
-        db.execute(stories.insert(), missing)
+    insert(db, stories, [row for row in rows if oldest <= row["seq"] < first])
 
 
 def read_row(seq: int, kind: Kind, text: bytes) -> dict[str, Any]:

@@ -20,7 +20,7 @@ from msgspec.structs import asdict, replace
 from actors.archive.chain import look_up
 from actors.archive.records import load_records
 from actors.archive.schema import Kind, records, stories, turn_key
-from actors.archive.stories import find_backlog
+from actors.archive.stories import KINDS, find_backlog
 from actors.contract import audit
 from actors.contract.audit import BY_ENGINE, Entry, Event, Transition, Unknown
 from actors.explain.ending import How
@@ -29,8 +29,8 @@ from actors.explain.story import Story
 from statecharts.base.states import State, Trigger
 from statecharts.model.presence import Presence
 
-LateRecord = audit.LateDisconnectRecord | audit.LateReconnectRecord
-_KINDS = {Kind.TURN, Kind.COMPARISON, Kind.LATE_DISCONNECT, Kind.LATE_RECONNECT, Kind.REPLAY}
+LateRecord = audit.LateDisconnectRecord | audit.LateReconnectRecord | audit.LateHoldRecord
+_KINDS = {*KINDS, Kind.COMPARISON}
 _OTHER_COLUMNS = [column for column in records.c if column is not records.c.turn_key]
 _REPLAYING_KEY = (
     sa.select(records.c.turn_key).where(records.c.seq == stories.c.seq).scalar_subquery()
@@ -269,7 +269,7 @@ def _identify(entry: Entry) -> tuple[object, ...]:
 
 
 def merge(turn: TimelineRecord, reports: Iterable[LateRecord]) -> TimelineRecord:
-    """Return a turn's record with its late disconnect and its late reconnect as further entries.
+    """Return a turn's record with its late disconnect, reconnect and hold as further entries.
 
     Anyone with the archiver's database role could forge a report, so a report's effect is limited:
 
@@ -291,8 +291,8 @@ def _identify_turn(turn: audit.TurnIdentity) -> tuple[object, ...]:
 
 def _select_late_entries(
     timeline: Timeline, reports: list[LateRecord]
-) -> Iterator[audit.LateDisconnect | audit.LateReconnect]:
-    """Yield the entries for at most one late disconnect and one late reconnect.
+) -> Iterator[audit.KnownEntry]:
+    """Yield the entries for at most one late disconnect, one late reconnect and one late hold.
 
     The disconnect is the first that was reported. The reconnect is the first that happened no later
     than the turn's deadline or, if there is no such reconnect, the first that was reported.
@@ -317,6 +317,10 @@ def _select_late_entries(
     disconnects = [item for item in reports if isinstance(item, audit.LateDisconnectRecord)]
     if disconnects and is_connected:
         yield _to_entry(disconnects[0], audit.LateDisconnect)
+
+    holds = [item for item in reports if isinstance(item, audit.LateHoldRecord)]
+    if holds and not ends_connected:
+        yield audit.LateHold(at=holds[0].time)
 
     reconnects = [item for item in reports if isinstance(item, audit.LateReconnectRecord)]
     if reconnects:

@@ -437,6 +437,13 @@ class LateReconnect(_Entry, tag="late_reconnect", frozen=True, kw_only=True):
     user: str | None = None
 
 
+class LateHold(_Entry, tag="late_hold", frozen=True, kw_only=True):
+    """The turn's `turn.late_hold` record. Only `explain` and the console add this entry."""
+
+    at: Timestamp
+    """When the hold began."""
+
+
 class Unknown(_Entry, tag="unknown", frozen=True, kw_only=True):
     """An entry of a kind that this release does not know. Only `explain` and the console add it."""
 
@@ -455,6 +462,7 @@ KnownEntry = (
     | Uncovered
     | LateDisconnect
     | LateReconnect
+    | LateHold
 )
 Entry = KnownEntry | Unknown
 
@@ -727,6 +735,13 @@ class LateReconnectRecord(DatedEnvelope, frozen=True, kw_only=True):
     data: LateReconnectData
 
 
+class LateHoldRecord(DatedEnvelope, frozen=True, kw_only=True):
+    """A hold began just after an absent player had timed out. Its cause may have come earlier."""
+
+    type: Literal["seatwarden.turn.late_hold.v1"]
+    data: TurnIdentity
+
+
 class ReplayData(TurnIdentity, frozen=True, kw_only=True):
     """The turn that did not stand."""
 
@@ -904,6 +919,7 @@ RECORDS: Mapping[str, type] = {
     "turn.timeline": TimelineRecord,
     "turn.late_disconnect": LateDisconnectRecord,
     "turn.late_reconnect": LateReconnectRecord,
+    "turn.late_hold": LateHoldRecord,
     "turn.replay": ReplayRecord,
     "turn.comparison": ComparisonRecord,
     "hand.end": HandEndRecord,

@@ -10,7 +10,7 @@ The module `ending` defines the other terms.
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from actors.contract.audit import NOT_COVERED, CutOff, Outage
+from actors.contract.audit import NOT_COVERED, CutOff, LateHold, Outage
 from actors.explain.connection import Connection
 from actors.explain.ending import Ending, How
 from actors.explain.record import Timeline
@@ -102,7 +102,7 @@ def _find_service_faults(
     if has_dropped and ending.is_delayed and is_outdated(timeline):
         yield Fault(Impairment.LATE_EVENT, is_certain=True)
     yield from _find_gateway_faults(timeline, connection, facts.impairment)
-    yield from _find_late_reports(ending, connection)
+    yield from _find_late_reports(timeline, ending, connection)
 
 
 def _find_gateway_faults(
@@ -129,7 +129,9 @@ def _find_gateway_faults(
     yield Fault(cause, connection.was_cut_off or (is_impaired and was_present and not uncertain))
 
 
-def _find_late_reports(ending: Ending, connection: Connection) -> Iterator[Fault]:
+def _find_late_reports(
+    timeline: Timeline, ending: Ending, connection: Connection
+) -> Iterator[Fault]:
     decision = ending.awaited_decision
     if decision is None or ending.how is How.PLAYER:
         return
@@ -139,3 +141,5 @@ def _find_late_reports(ending: Ending, connection: Connection) -> Iterator[Fault
     reconnect = connection.late_reconnect
     if reconnect and reconnect.time <= decision.deadline:
         yield Fault(LATE_REPORT, is_certain=True)
+    if timeline.select(LateHold):
+        yield Fault(NO_GATEWAY, is_certain=False)

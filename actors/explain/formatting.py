@@ -26,6 +26,7 @@ from actors.contract.audit import (
     Hold,
     KnownEntry,
     LateDisconnect,
+    LateHold,
     LateReconnect,
     Outage,
     Payload,
@@ -283,13 +284,18 @@ def _row(entry: KnownEntry, story: Story) -> Row:
             row = Row("Advice to engine", _format_advice(entry))
         case Uncovered():
             row = Row("Left to engine", UNCOVERED_REASONS.get(entry.reason, entry.reason))
-        case LateDisconnect():
-            label = "Player left" if entry.is_leave else "Late disconnect"
-            late = story.connection.with_last_contact(entry)
-            row = Row(label, describe_late_disconnect(late), "yellow")
-        case LateReconnect():
-            row = Row("Late reconnect", describe_late_reconnect(entry), "yellow")
+        case LateDisconnect() | LateReconnect() | LateHold():
+            row = _late_row(entry, story)
     return row
+
+
+def _late_row(entry: LateDisconnect | LateReconnect | LateHold, story: Story) -> Row:
+    if isinstance(entry, LateHold):
+        return Row("Hold began", "too late for this turn to wait", "yellow")
+    if isinstance(entry, LateReconnect):
+        return Row("Late reconnect", describe_late_reconnect(entry), "yellow")
+    label = "Player left" if entry.is_leave else "Late disconnect"
+    return Row(label, describe_late_disconnect(story.connection.with_last_contact(entry)), "yellow")
 
 
 def _outage_row(entry: Outage, story: Story) -> Row:

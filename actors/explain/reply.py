@@ -15,6 +15,7 @@ from actors.contract.audit import (
     EarlierTurn,
     Hold,
     LateDisconnect,
+    LateHold,
     Replay,
 )
 from actors.explain import faults
@@ -142,6 +143,7 @@ def _explain_timeout(story: Story) -> list[str]:
 
     sentences += _describe_faults(story)
     sentences += _describe_late_disconnects(story)
+    sentences += _describe_late_hold(story)
     sentences += _describe_missing_rules(story)
     return sentences
 
@@ -586,6 +588,12 @@ def _describe_doubt(story: Story, fault: faults.Fault) -> str:
         f"A server that you had used earlier was unavailable{since}, and we cannot tell whether you"
         " tried to return through it."
     )
+
+
+def _describe_late_hold(story: Story) -> Iterator[str]:
+    for hold in story.timeline.select(LateHold):
+        yield f"At {_format_time(hold.at)}, we found that no player could reach our servers."
+        yield "We cannot tell whether that had already kept you from returning."
 
 
 def _describe_late_disconnects(story: Story) -> Iterator[str]:

@@ -139,6 +139,8 @@ class LastService(NamedTuple):
 
     at: int
     failure: Impairment | None
+    failed_after: int = 0
+    """The earliest time at which the failure can have begun."""
 
 
 class Expiry(NamedTuple):
@@ -232,7 +234,8 @@ class GatewayMonitor:
         # then count as two.
         together = [item for item in served if item.served_at >= last.served_at - TOGETHER]
         if any(gateway.lost > 1 for gateway in together):
-            return LastService(last.served_at, Impairment.GATEWAY_RESET)
+            # The gateway needed some seconds to notice that its sockets were dead.
+            return LastService(last.served_at, Impairment.GATEWAY_RESET, last.served_at - TOGETHER)
 
         # The end of a gateway that had long been empty lost no player. It matters only if no other
         # gateway runs. Otherwise a deploy at night would make the turns of absent players wait.
@@ -240,9 +243,10 @@ class GatewayMonitor:
         entrances = self._gateways.values() if had_emptied else [last]
         if any(gateway.status is GatewayStatus.LIVE for gateway in entrances):
             return LastService(last.served_at, None)
+        seen_at = max(gateway.seen_at for gateway in entrances)
         if last.status in (GatewayStatus.RESET, GatewayStatus.STOPPED):
-            return LastService(last.served_at, Impairment.GATEWAY_RESET)
-        return LastService(last.served_at, Impairment.GATEWAY_SILENT)
+            return LastService(last.served_at, Impairment.GATEWAY_RESET, seen_at)
+        return LastService(last.served_at, Impairment.GATEWAY_SILENT, seen_at)
 
     def has_lapsed(self, heartbeat: Event, arrival: int, outages: tuple[Interval, ...]) -> bool:
         """Return whether a live gateway's next heartbeat was sent after its last one had expired.

@@ -69,6 +69,8 @@ class HoldChange(Struct, frozen=True):
     start: int
     end: int | None
     cause: Impairment
+    unnoticed_since: int | None = None
+    """For a beginning: from this time on, the failure may have kept players out without a hold."""
 
 
 class HoldMonitor:
@@ -115,7 +117,10 @@ class HoldMonitor:
         if state.cause is None or state.has_begun or tick < state.start:
             return []
         self.state = replace(state, has_begun=True)
-        return [HoldChange(state.start, None, state.cause)]
+        last = self._gateways.find_last_service()
+        failed_after = last.failed_after if last and last.failure else state.start
+        since = max([failed_after, *(hold.end for hold in state.ended)])
+        return [HoldChange(state.start, None, state.cause, since)]
 
     def follow_step(self, outcome: Outcome, stop: int) -> list[HoldChange]:
         """End or postpone the hold, if a step shows that players get through."""

@@ -1,4 +1,4 @@
-"""Detect disconnects and reconnects that are reported after a turn has timed out.
+"""Detect disconnects, reconnects and holds that become known after a turn has timed out.
 
 An engine closes a turn as soon as it is decided, so such a *late report* misses the turn's
 timeline. The recorder therefore remembers each seat's recent timeouts. A report that concerns one
@@ -22,6 +22,7 @@ from statecharts.messages.events import Event
 from statecharts.messages.outputs import to_cloudevent
 from statecharts.messages.payloads import PlayerConnected
 from statecharts.model import entitlements
+from statecharts.model.impairment import find_absence
 from statecharts.model.presence import (
     LEFT,
     PING_INTERVAL,
@@ -37,6 +38,7 @@ from statecharts.model.stored import Stored
 
 DISCONNECT_TYPE: Final = "seatwarden.turn.late_disconnect.v1"
 RECONNECT_TYPE: Final = "seatwarden.turn.late_reconnect.v1"
+HOLD_TYPE: Final = "seatwarden.turn.late_hold.v1"
 MAX_TIMEOUTS = 8
 """The number of timeouts remembered per seat."""
 RETENTION = 900 * SECOND
@@ -66,6 +68,19 @@ class Timeout(Stored, frozen=True):
     """The date of the latest reconnect that was recorded, if there has been one."""
     is_lost: bool = False
     """Whether the player no longer appeared connected at `decided_at`."""
+    is_absent: bool = False
+    """Whether a hold would have waited for the player at `decided_at`."""
+
+    def identify(self, table_id: str, seat: int) -> audit.TurnIdentity:
+        """Return the fields that identify the turn in a record."""
+        return audit.TurnIdentity(
+            table_id=table_id,
+            seat=seat,
+            hand_id=self.hand_id,
+            turn_id=self.turn_id,
+            player_id=self.player_id,
+            started_at=to_rfc3339(self.started_at),
+        )
 
     def is_reconnect(self, session: Session, date: int) -> bool:
         """Return whether a session's connect is the player's return, and should be recorded."""
@@ -136,14 +151,7 @@ class LateReport(NamedTuple):
         return to_cloudevent(type_, id_, self.at, subject, to_builtins(self._data()))
 
     def _data(self) -> audit.LateDisconnectData | audit.LateReconnectData:
-        turn = audit.TurnIdentity(
-            table_id=self.table_id,
-            seat=self.seat,
-            hand_id=self.timeout.hand_id,
-            turn_id=self.timeout.turn_id,
-            player_id=self.timeout.player_id,
-            started_at=to_rfc3339(self.timeout.started_at),
-        )
+        turn = self.timeout.identify(self.table_id, self.seat)
         if self.missed is None:
             return audit.LateReconnectData(
                 **asdict(turn),
@@ -162,6 +170,20 @@ class LateReport(NamedTuple):
             by_operator=self.by_operator,
             user=self.user,
         )
+
+
+class LateHold(NamedTuple):
+    """A hold that began at `at`, for a failure that may have kept a player out before a timeout."""
+
+    turn: audit.TurnIdentity
+    at: int
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the CloudEvent, as JSON types."""
+        turn = self.turn
+        id_ = digest128(HOLD_TYPE, turn.table_id, turn.seat, turn.turn_id, turn.started_at)
+        subject = f"{turn.table_id}/{turn.seat}"
+        return to_cloudevent(HOLD_TYPE, id_, self.at, subject, to_builtins(turn))
 
 
 def find_timeout(outcome: Outcome) -> Timeout | None:
@@ -184,6 +206,7 @@ def find_timeout(outcome: Outcome) -> Timeout | None:
         decided_at=outcome.at,
         lost_at=lost.since if lost else 0,
         is_lost=seat.presence() is not Presence.CONNECTED,
+        is_absent=find_absence(seat) is not None,
     )
 
     context = outcome.context

@@ -15,6 +15,7 @@ from dataclasses import dataclass, field
 from msgspec import Struct
 from msgspec.structs import replace
 
+from actors.shard.holds import HoldChange
 from actors.shard.published import user_of
 from actors.shard.result import (
     Abandonment,
@@ -28,7 +29,7 @@ from actors.shard.snapshots import Key, SeatKey, ShardSnapshot
 from actors.timeline import late_reports, shadow, turns, uncovered
 from actors.timeline.gaps import Gap
 from actors.timeline.hands import DiscardHand, HandEnd, follow_hand
-from actors.timeline.late_reports import LateReport
+from actors.timeline.late_reports import LateHold, LateReport
 from actors.timeline.recording import SeatRecording, remember_user
 from actors.timeline.replays import ReplayStart
 from actors.timeline.shadow import Comparison
@@ -42,7 +43,7 @@ from statecharts.messages.events import Event
 from statecharts.messages.payloads import DiscardTurn, SessionPayload
 from statecharts.model.step import TimerFired
 
-AuditRecord = Timeline | ReplayStart | LateReport | Comparison | HandEnd | Gap
+AuditRecord = Timeline | ReplayStart | LateReport | LateHold | Comparison | HandEnd | Gap
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,6 +94,8 @@ class Recorder:
                     recorded.records.extend(uncovered.record_abandonment(recording, step))
                 case PolicyReplacement():
                     turns.record_replacement(self._seats[step.key], step)
+                case HoldChange(unnoticed_since=int(since)):
+                    recorded.records.extend(self._find_late_holds(since, step.start))
                 case Eviction():
                     self._forget(step.keys)
         return recorded
@@ -179,6 +182,12 @@ class Recorder:
         if step.event and isinstance(step.event.data, DiscardTurn):
             date = min(step.event.timestamp, step.at)
             recorded.records.extend(self._follow_hand(step.event, step.at, date))
+
+    def _find_late_holds(self, since: int, start: int) -> Iterator[LateHold]:
+        for key, recording in sorted(self._seats.items()):
+            for timeout in recording.timeouts:
+                if timeout.is_absent and timeout.decided_at >= since:
+                    yield LateHold(timeout.identify(*key), start)
 
     def _follow_hand(self, event: Event, at: int, date: int) -> Iterator[HandEnd]:
         """Update the `DiscardHand` of an event's table, and yield a record if that hand has ended.

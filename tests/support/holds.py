@@ -14,6 +14,12 @@ CRASH = TimedEvent("gateway.heartbeat", 2.5, {"ttl_seconds": 2.5}, source=GATEWA
 """The gateway's last heartbeat. It expires at 5 s, and the hold begins at 10 s."""
 SPARE = TimedEvent("gateway.heartbeat", -60, {"ttl_seconds": 600}, source="/gateways/spare")
 """A heartbeat of another gateway that keeps serving, so that no failure leads to a hold."""
+LATE_HOLD = (
+    TimedEvent("player.disconnected", 5, SESSION, source=GATEWAY),
+    replace(CRASH, seconds=37, arrives=37),
+    TimedEvent("gateway.heartbeat", BACK_AT, {"ttl_seconds": 600}, source="/gateways/b"),
+)
+"""The player drops, and their grace period ends a second after the gateway's last heartbeat."""
 
 
 def add_spare_gateway(shard: Shard) -> None:

@@ -12,7 +12,7 @@ const ROW_HEIGHT = 20;
 const CHARACTER_WIDTH = 7; // An estimate, which avoids measuring text.
 const MAX_LABEL_LENGTH = 24;
 const MIN_TICK_SPACING = 70;
-const LATE_REPORTS = { late_disconnect: "late disconnect", late_reconnect: "late reconnect" };
+const LATE_REPORTS = { late_disconnect: "late disconnect", late_reconnect: "late reconnect", late_hold: "hold began" };
 const TICK_SECONDS = [0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 30, 60, 120, 300, 600];
 
 /** Return the timestamp of a timeline entry. For an event this is its arrival time. */

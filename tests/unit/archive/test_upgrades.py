@@ -37,6 +37,7 @@ from actors.timeline.hands import HandEnd
 from statecharts.base.time import SECOND
 from statecharts.policies.fields import NestedProblem
 from statecharts.policies.policy import Policy
+from tests.support import holds
 from tests.support.archiver import BY
 from tests.support.audit import archived
 from tests.support.cli import invoke
@@ -80,6 +81,7 @@ def play_turns() -> Iterator[list[Any]]:
     turns = {
         "folded": FOLDED,
         "late": [start, replace(lost, arrives=24)],
+        "late-hold": [holds.CONNECTED, start, *holds.LATE_HOLD],
         "shadow": [replace(start, data={**TURN, "shadow": True}), lost, timeout],
         "refused": [replace(start, data={**TURN, "policy": "unknown"})],
         "discard": [

@@ -104,6 +104,7 @@ def play_every_kind() -> Iterator[ShardDriver]:
     yield play(CONNECTED, start("cut-off"), restart)
     yield ShardDriver().send(start("outage")).outage(5, 9, detected=9).finish()
     yield play(holds.CONNECTED, start("hold"), holds.CRASH, holds.gateway_back())
+    yield play(holds.CONNECTED, start("late-hold"), *holds.LATE_HOLD)
     again = replace(start("again"), seconds=90, arrives=90, source="/engines/next")
     yield play(start("undone"), again)
     yield play(start("uncovered", format="tournament"))

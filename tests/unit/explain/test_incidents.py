@@ -107,3 +107,51 @@ async def test_proxy_fails(virtual_seatwarden, tmp_path):
         virtual_seatwarden.player(room.gateways[1], "p2").session.join("t2", 1)
         await turn
         assert [cause for _, cause, _ in await room.list_losses()] == ["no-gateway"]
+
+
+@pytest.mark.parametrize("failure", ["crash", "proxy"])
+@pytest.mark.parametrize(("seconds_left", "is_listed"), [(1, True), (-7, False)])
+async def test_absent_player_times_out_before_the_hold_begins(
+    virtual_seatwarden, tmp_path, failure, seconds_left, is_listed
+):
+    async with open_room(virtual_seatwarden, tmp_path) as room:
+        neighbour = virtual_seatwarden.player(room.gateways[1], "p3")
+        neighbour.session.join("t2", 2)
+        room.players[0].session.close()
+        await asyncio.sleep(10)
+        turn = await room.start()
+        await asyncio.sleep(30)
+        await asyncio.sleep(turn.seconds_left - seconds_left)
+        if failure == "crash":
+            await virtual_seatwarden.crash(room.gateways[1])
+        else:
+            room.players[1].is_silent = True
+            neighbour.is_silent = True
+        await turn
+        await asyncio.sleep(10)
+        assert await room.list_losses() == [("u1", "no-gateway", False)] * is_listed
+
+
+async def test_stop_of_an_emptied_room_lists_no_earlier_timeout(virtual_seatwarden, tmp_path):
+    async with open_room(virtual_seatwarden, tmp_path) as room:
+        for player in room.players:
+            player.session.close()
+            await asyncio.sleep(10)
+        await (await room.start())
+        await asyncio.sleep(3)
+        for gateway in room.gateways:
+            await gateway.close()
+        assert await room.list_losses() == []
+
+
+async def test_player_who_had_left_is_not_listed_for_a_late_hold(virtual_seatwarden, tmp_path):
+    async with open_room(virtual_seatwarden, tmp_path) as room:
+        turn = await room.start()
+        await asyncio.sleep(3)
+        room.players[0].session.leave("t1")
+        await asyncio.sleep(27)
+        await asyncio.sleep(turn.seconds_left - 1)
+        await virtual_seatwarden.crash(room.gateways[1])
+        await turn
+        await asyncio.sleep(10)
+        assert await room.list_losses() == []
