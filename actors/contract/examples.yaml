@@ -96,7 +96,7 @@ outputs:
       paused: false
       opened_by: /engines/ring-3
       default_policy: adda52
-      allowances: [{policy: adda52, seconds: 28, turn_time_factor: 0}]
+      allowances: [{policy: adda52, seconds: 43, turn_time_factor: 0}]
       seats:
         - {seat: 4, state: buffer, seq: 2, hand_id: h77, turn_id: h77-12, player_id: p9,
           engine: /engines/ring-3, connected: false, until: "2026-03-01T20:15:23.250000Z",

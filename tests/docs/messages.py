@@ -8,7 +8,14 @@ from pydantic import BaseModel
 from pydantic.fields import FieldInfo
 
 from actors.contract.messages import OUTPUTS, describe_model
-from statecharts.messages.outputs import Allowance, DecisionMade, Output, SeatState, TurnOutput
+from statecharts.messages.outputs import (
+    Allowance,
+    DecisionMade,
+    Output,
+    SeatState,
+    TableState,
+    TurnOutput,
+)
 from statecharts.messages.payloads import EVENT_TYPES, TURN_MODELS, EventType, Scope, TurnStarted
 
 HEADER = """\
@@ -36,8 +43,13 @@ def render_reference() -> str:
     blocks.append(_output_table(TurnOutput, TurnOutput.unpublished))
     for output in OUTPUTS.values():
         blocks += _describe_output(output)
-    blocks += ["#### An entry of `seats`", describe_model(SeatState), _output_table(SeatState)]
-    blocks += ["#### An entry of `allowances`", describe_model(Allowance), _output_table(Allowance)]
+        if output is TableState:
+            for name, entry in (("seats", SeatState), ("allowances", Allowance)):
+                blocks += [
+                    f"#### An entry of `{name}`",
+                    describe_model(entry),
+                    _output_table(entry),
+                ]
     return "\n\n".join(blocks) + "\n"
 
 

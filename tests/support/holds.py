@@ -16,7 +16,7 @@ SPARE = TimedEvent("gateway.heartbeat", -60, {"ttl_seconds": 600}, source="/gate
 """A heartbeat of another gateway that keeps serving, so that no failure leads to a hold."""
 LATE_HOLD = (
     TimedEvent("player.disconnected", 5, SESSION, source=GATEWAY),
-    replace(CRASH, seconds=37, arrives=37),
+    replace(CRASH, seconds=47, arrives=47),
     TimedEvent("gateway.heartbeat", BACK_AT, {"ttl_seconds": 600}, source="/gateways/b"),
 )
 """The player drops, and their grace period ends a second after the gateway's last heartbeat."""

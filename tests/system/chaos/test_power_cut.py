@@ -134,7 +134,7 @@ async def test_power_cut(host: tuple[Node, Disk], is_new: bool, tmp_path: Path) 
 
         def archived_gaps() -> set[tuple[str, str | None]]:
             with archive.read() as db:
-                return {(gap["reason"], gap.get("queue")) for gap in coverage(db).gaps}
+                return {(gap.reason, gap.queue) for gap in coverage(db).gaps}
 
         lost = {("journal_rolled_back", LAYOUT.queue(shard)) for shard in range(LAYOUT.shards)}
         logged = [(line["reason"], line["queue"]) for line in worker.logged("shard_data_lost")]

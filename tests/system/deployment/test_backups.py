@@ -286,7 +286,7 @@ def test_backup_replaces_only_records_that_it_has_or_that_were_pruned(
     is_sqlite = "sqlite" in checkout.command
     url = str(checkout.folder / "archive.db") if is_sqlite else server.url("seatwarden")
 
-    def create_anew(times: Iterable[int]) -> None:
+    def create_again(times: Iterable[int]) -> None:
         if is_sqlite:
             Path(url).unlink()
         else:
@@ -300,7 +300,7 @@ def test_backup_replaces_only_records_that_it_has_or_that_were_pruned(
         return checkout.run() != 0 and checkout.files() == good
 
     shutil.rmtree(checkout.folder / "backup")
-    create_anew(range(10, 22))
+    create_again(range(10, 22))
     assert checkout.run() == 0
     assert checkout.run() == 0
     for cutoff in (15, 40):  # The second prune deletes every record of the previous backup.
@@ -313,7 +313,7 @@ def test_backup_replaces_only_records_that_it_has_or_that_were_pruned(
         assert checkout.run() == 0
 
     for times in ([], range(10, 13), range(100, 140)):
-        create_anew(times)
+        create_again(times)
         assert is_refused()
 
     (name,) = checkout.files()

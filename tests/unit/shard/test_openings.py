@@ -25,7 +25,7 @@ def notices(driver):
     return [(each.recipient, each.opened_by) for each in outputs(driver, TableTaken)]
 
 
-def test_earlier_engine_is_told_even_after_a_failover():
+def test_earlier_engine_is_notified_even_after_a_failover():
     driver = ShardDriver().send(opening("/old", 0)).fail_over().send(opening("/new", 5))
     assert notices(driver) == [("/old", "/new")]
     assert outputs(driver, TableTaken)[0].opened_us == opened(0)["opened_us"]
