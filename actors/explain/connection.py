@@ -202,18 +202,16 @@ class Connection:
 
     @property
     def was_only_restated(self) -> bool:
-        """Whether the player seemed to reconnect, although their socket had never closed."""
-        return bool(self._restatements) and not self.shows_disconnect
+        """Whether a gateway's reset seemed to cut the player off, although no socket had closed."""
+        return bool(self._restatements) and not (self.was_cut_off and self.shows_disconnect)
 
     @property
     def losses_in_turn(self) -> int:
         """How often the service lost contact with the player after the turn had started."""
-        was_away = (
-            self._changes[0].presence in _AWAY and self._changes[0].time <= self._timeline.start
-        )
-        return (
-            self._timeline.facts.disconnects - 1 if was_away else self._timeline.facts.disconnects
-        )
+        first = self._changes[0]
+        count = self._timeline.facts.disconnects
+        was_away = first.presence in _AWAY and first.time <= self._timeline.start
+        return count - 1 if was_away else count
 
     @property
     def lost_to_gateway(self) -> bool:
@@ -507,6 +505,8 @@ class Connection:
             elif isinstance(entry, LateDisconnect):
                 changes.append(_Change(entry.disconnected_at, _name_absence(entry), entry))
             elif isinstance(entry, Event) and entry.presence and self._concerns_player(entry):
+                if entry.type == Trigger.GATEWAY_RESET and entry in self._restatements:
+                    continue
                 if entry.is_leave:
                     left_at = max(left_at, entry.effective_time)
                 if entry.presence != presence or entry.type == Trigger.PLAYER_CONNECTED:

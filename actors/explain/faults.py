@@ -82,7 +82,7 @@ def _find_service_faults(
     facts = timeline.facts
     outages = [outage.start for outage in timeline.select(Outage)]
     if facts.held_ms:
-        yield Fault(NO_GATEWAY, connection.was_cut_off)
+        yield Fault(NO_GATEWAY, connection.was_cut_off and not connection.was_only_restated)
     if ending.how is How.FALLBACK or (ending.uncovered and ending.how is not How.PLAYER):
         failed_by = min(outages, default=timeline.last_time)
         yield Fault(FALLBACK, connection.was_connected(min(timeline.start, failed_by), failed_by))

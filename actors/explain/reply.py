@@ -303,7 +303,8 @@ def _describe_interruption(story: Story) -> Iterator[str]:
     """Describe an absence from which the player had returned when their time ran out."""
     ending = story.ending
     facts = story.timeline.facts
-    if facts.presence != Presence.CONNECTED:
+    has_kept_socket = story.connection.was_only_restated and not story.connection.shows_disconnect
+    if facts.presence != Presence.CONNECTED or has_kept_socket:
         return
     if story.timeline.omitted_entries:  # The latest return may have been omitted.
         if facts.disconnects and ending.awaited_decision:

@@ -156,7 +156,8 @@ class Room:
             "turn.started", {**fields, **amounts, **times, **situation, "opened_us": self.opening}
         )
 
-    def play(self, moves):
+    def play(self, moves, *, stays_open=False):
+        """Play the moves, and then one more turn, which ends with a call or stays open."""
         self.driver.send(TimedEvent("player.connected", 0, SESSION, source="/gw"))
         situation = None
         hand = 0
@@ -166,6 +167,8 @@ class Room:
             to_call = 0 if move.is_free_check else 100
             situation = situation or {"hand_id": f"h{hand}", "street": turn_id, "to_call": to_call}
             self.start(turn_id, situation)
+            if stays_open and number == len(moves):
+                return
             if has_lost_click:
                 self.lost_clicks.add(turn_id)
             if self.undone.get(f"u{number - 1}") == (None, None):
@@ -225,13 +228,13 @@ def check_reply(room, turn_id, page):
         assert f"You acted ({action})" in reply
 
 
-@given(st.lists(MOVES, min_size=3, max_size=10))
-def test_no_reply_contradicts_the_ledger(moves):
+@given(st.lists(MOVES, min_size=3, max_size=10), st.booleans())
+def test_no_reply_contradicts_the_ledger(moves, stays_open):
     room = Room()
-    room.play(moves)
+    room.play(moves, stays_open=stays_open)
     with (
         TemporaryDirectory() as directory,
-        archived(Path(directory, "archive.db"), room.driver.finish()) as db,
+        archived(Path(directory, "archive.db"), room.driver) as db,
     ):
         records = find_turns(db, TurnFilter(), 100).turns
         losses = find_losses(db, TurnFilter(since=START, until=START + 999 * SECOND), 100).turns

@@ -90,7 +90,7 @@ def _describe_connected(story: Story) -> Iterator[str]:
             yield from _describe_other_sessions(story, timeout.sessions)
     elif last.type == Trigger.GATEWAY_HEARTBEAT:
         yield f"Gateway {last.source} resumed its heartbeats at {_format_arrival(last)}."
-    elif story.connection.was_only_restated:
+    elif story.connection.was_only_restated and not story.connection.shows_disconnect:
         time = _format_arrival(last)
         yield f"Gateway {last.source} reported the player as still connected at {time}."
     elif story.connection.had_left(last.effective_time):

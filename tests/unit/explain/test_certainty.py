@@ -148,7 +148,17 @@ def test_blocked_broker_is_not_blamed_on_a_gateway(tmp_path):
     driver = ShardDriver().send(SPARE, join(-5), start(0)).outage(3, 12, detected=12)
     page = read(tmp_path, driver.send(reset(12), join(12.001, NEW_SESSION)).finish())[FIRST]
     assert page["loss"] == ("outage", True)
-    assert not re.search("was cut off|reconnected|come back", page["text"])
+    assert not re.search("was cut off|reconnected|come back|interrupted", page["text"])
+    presences = [period["presence"] for period in page["connection"]]
+    assert presences == ["connected", "unobserved", "connected"]
+
+
+def test_own_drop_after_a_blocked_broker_is_not_blamed_on_a_gateway(tmp_path):
+    driver = ShardDriver().send(SPARE, join(-5), start(0)).outage(3, 12, detected=12)
+    driver.send(reset(12), join(12.001, NEW_SESSION), replace(close(20), data=NEW_SESSION))
+    page = read(tmp_path, driver.finish())[FIRST]
+    assert page["loss"] == ("outage", True)
+    assert not re.search("was cut off|2 times|come back", page["text"])
 
 
 def test_own_decision_is_not_called_the_engines(tmp_path):
