@@ -116,21 +116,12 @@ class VerificationError(ArchiveError):
         self.seq = seq
 
 
-def to_record(event: Json, now: int = 0) -> Record | None:
-    """Return the record for a CloudEvent, or None if the archive does not keep such events.
-
-    A malformed event, or one that a database would reject, raises one of `MALFORMED`.
-
-    Args:
-        event: The CloudEvent.
-        now: The time to give a policy, which has none of its own.
-    """
-    record, _ = read_event(event, now)
-    return record
-
-
 def read_event(event: Json, now: int) -> tuple[Record | None, Any]:
-    """Like `to_record`, but return the result of `read_body` too."""
+    """Return a CloudEvent's record and the result of `read_body`, if the archive keeps such events.
+
+    A malformed event, or one that a database would reject, raises one of `MALFORMED`. A policy has
+    no time of its own, so it gets `now`.
+    """
     record, value = _derive(event, now)
     if record is None:
         return None, None

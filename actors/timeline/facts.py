@@ -3,7 +3,7 @@
 from msgspec.structs import replace
 
 from actors.contract.audit import NO_FACTS, Facts
-from actors.timeline.timeline import EventEntry, Timeline
+from actors.timeline.timeline import Timeline
 from statecharts.base.digests import digest64
 from statecharts.base.time import MILLISECOND, Reading, to_rfc3339
 from statecharts.machine import Outcome
@@ -77,13 +77,8 @@ def find_uncovered_facts(seat: Seat, timeline: Timeline) -> Facts:
     The service runs no timers for such a turn, so only the facts about the player's connection are
     updated.
     """
-    start = timeline.entries[0]
-    engine_connected = None
-    if isinstance(start, EventEntry):
-        engine_connected = start.payload.get("connected")
-
     player = digest64(timeline.player_id)
-    presence = find_presence(seat.sessions, player, engine_connected)
+    presence = find_presence(seat.sessions, player, timeline.start_fields.get("connected"))
     session = None
     if presence is not Presence.CONNECTED:
         session = _find_loss(seat.sessions, player, presence)
@@ -96,16 +91,20 @@ def find_uncovered_facts(seat: Seat, timeline: Timeline) -> Facts:
     )
 
 
+def as_step(outcome: Outcome, seat: Seat) -> Step:
+    """Return the `Step` that the statechart's rules read, for the seat before or after a step."""
+    assert seat.turn is not None  # noqa: S101 - the rules concern a turn
+    context = outcome.context
+    policy = seat.turn.policy
+    return Step(seat, outcome.cause, outcome.at, outcome.date, policy, context, context.table)
+
+
 def used_time(outcome: Outcome) -> tuple[Reading, int, int]:
     """Return the times that `find_facts` takes, for a step that ended a turn.
 
     If an action ended the turn, none of them includes the time that the action spent in transit.
     """
-    seat = outcome.before
-    context = outcome.context
-    assert seat.turn is not None  # noqa: S101 - the step ended it
-    policy = seat.turn.policy
-    step = Step(seat, outcome.cause, outcome.at, outcome.date, policy, context, context.table)
+    step = as_step(outcome, outcome.before)
     return step.used, time_stopped(step), time_held(step)
 
 
@@ -122,10 +121,7 @@ def find_protection_denial(outcome: Outcome, decision: DecisionMade) -> str | No
     if turn is None or turn.policy.all_in_protection is None:
         return None
 
-    context = outcome.context
-    step = Step(
-        outcome.seat, outcome.cause, outcome.at, outcome.date, turn.policy, context, context.table
-    )
+    step = as_step(outcome, outcome.seat)
     reason = disconnect_reason(step)
     if has_protection(step) and reason in turn.policy.all_in_protection.not_for_reasons:
         return reason

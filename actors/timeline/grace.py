@@ -7,6 +7,7 @@ player's account, which holds what the player has used of their limits.
 from msgspec.structs import replace
 
 from actors.contract.audit import GracePeriod, PotLimit
+from actors.timeline.facts import as_step
 from actors.timeline.timeline import Timeline
 from statecharts.actions import return_end
 from statecharts.base.time import MILLISECOND
@@ -28,16 +29,7 @@ def follow_grace_period(timeline: Timeline, outcome: Outcome) -> Timeline:
     # when the turn becomes impaired. At later steps, record only how far its end has moved. By
     # then, a reconnect or a refill of the budget may have lifted the limit that set the length.
     if before.grace is None or before.impairment is not turn.impairment:
-        context = outcome.context
-        step = Step(
-            outcome.seat,
-            outcome.cause,
-            outcome.at,
-            outcome.date,
-            turn.policy,
-            context,
-            context.table,
-        )
+        step = as_step(outcome, outcome.seat)
         if entitlements.is_owed_grace(step):
             return replace(timeline, grace_period=_describe(step))
     elif period := timeline.grace_period:

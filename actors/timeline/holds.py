@@ -7,11 +7,11 @@ out the turn's events, so each hold has one entry, which the next postponement r
 from msgspec.structs import replace
 
 from actors.contract import audit
+from actors.timeline.facts import as_step
 from actors.timeline.timeline import Entry, JsonEntry, Timeline, optional_time
 from statecharts.base.time import to_rfc3339
 from statecharts.machine import Outcome
 from statecharts.model.impairment import hold_stops
-from statecharts.model.step import Step
 
 
 def record_holds(timeline: Timeline, outcome: Outcome) -> Timeline:
@@ -19,11 +19,7 @@ def record_holds(timeline: Timeline, outcome: Outcome) -> Timeline:
     before = outcome.before.turn
     turn = outcome.seat.turn
     assert before is not None and turn is not None  # noqa: S101, PT018 - only turns are held
-    context = outcome.context
-    step = Step(
-        outcome.seat, outcome.cause, outcome.at, outcome.date, turn.policy, context, context.table
-    )
-
+    step = as_step(outcome, outcome.seat)
     known_starts = {hold.start for hold in before.holds}
     for hold, (start, end) in zip(turn.holds, hold_stops(step), strict=True):
         if hold in before.holds:

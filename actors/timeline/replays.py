@@ -106,7 +106,7 @@ class ReplayStart(NamedTuple):
 def follow_ending(timeline: Timeline) -> LastTurn:
     """Return what a seat must remember of a turn that was decided, closed or left to the engine."""
     decision, acted = _find_ending(timeline)
-    if _find_start(timeline).get("shadow"):
+    if timeline.start_fields.get("shadow"):
         decision = None
     if acted:
         by = acted.payload.get("by")
@@ -205,7 +205,7 @@ def mark_replay(timeline: Timeline, last: LastTurn | None, *, is_refused: bool =
     )
     if last.is_final and not is_refused:
         return replace(timeline, replay_of=link)
-    start = _find_start(timeline)
+    start = timeline.start_fields
     if not start or last.situation != _hash_situation(timeline):
         return timeline
     # If everyone checks, the next betting round begins with the same amounts. Only `street` can
@@ -279,20 +279,12 @@ def _find_ending(timeline: Timeline) -> tuple[Mapping[str, Any] | None, EventEnt
     return decision, None
 
 
-def _find_start(timeline: Timeline) -> Mapping[str, Any]:
-    """Return the recorded fields of a turn's start, which are empty if the start was lost."""
-    if timeline.entries and isinstance(timeline.entries[0], EventEntry):
-        return timeline.entries[0].payload
-    return {}
-
-
 def _find_engine(timeline: Timeline) -> str:
-    if timeline.entries and isinstance(timeline.entries[0], EventEntry):
-        return timeline.entries[0].source
-    return "?"
+    start = timeline.start
+    return start.source if start else "?"
 
 
 def _hash_situation(timeline: Timeline) -> int:
-    start = _find_start(timeline)
+    start = timeline.start_fields
     fields = [start.get(name) for name in _SITUATION_FIELDS]
     return checksum32([*fields, *sorted(timeline.cards)])

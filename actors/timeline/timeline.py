@@ -254,6 +254,18 @@ class Timeline(Stored, frozen=True):
         length = len(self.entries) + self.omitted
         return digest128(NAME, self.table_id, self.seat, self.turn_id, self.at, length)
 
+    @property
+    def start(self) -> EventEntry | None:
+        """The event that started the turn, unless that was lost."""
+        first = self.entries[0] if self.entries else None
+        return first if isinstance(first, EventEntry) else None
+
+    @property
+    def start_fields(self) -> Mapping[str, Any]:
+        """The recorded fields of the turn's start, which are empty if that was lost."""
+        start = self.start
+        return start.payload if start else {}
+
     def add(self, *entries: Entry) -> Timeline:
         """Return a copy with entries appended, dropping the least important beyond the limit."""
         kept = [*self.entries, *entries]

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from actors.contract import audit
 from actors.timeline.late_reports import MAX_TIMEOUTS, RETENTION, Timeout, find_timeout
 from actors.timeline.recording import SeatRecording, summarize_sessions
-from actors.timeline.timeline import EventEntry, JsonEntry, Timeline
+from actors.timeline.timeline import JsonEntry, Timeline
 from statecharts.base.digests import digest64
 from statecharts.base.time import to_rfc3339
 from statecharts.machine import Outcome
@@ -46,12 +46,10 @@ def remember_engine_timeout(
     acted = outcome.cause
     if not (isinstance(acted, Event) and isinstance(acted.data, TurnActed) and timeline.facts):
         return
-    start = timeline.entries[0]
-    is_shadow = isinstance(start, EventEntry) and start.payload.get("shadow")
     is_decided = any(
         isinstance(entry, JsonEntry) and entry.kind == "decision" for entry in timeline.entries
     )
-    if acted.data.by not in origins or is_shadow or is_decided:
+    if acted.data.by not in origins or timeline.start_fields.get("shadow") or is_decided:
         return
 
     lost = last_ended_session(outcome.seat.sessions, digest64(timeline.player_id))

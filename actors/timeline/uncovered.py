@@ -147,11 +147,9 @@ def add_earlier_pause(timeline: Timeline, table: Table) -> Timeline:
 
     The entry is incomplete, because the table stores only the pause event's source and date.
     """
-    start = timeline.entries[0]
-    if table.paused_at is None or not isinstance(start, EventEntry):
-        return timeline
+    start = timeline.start
     pauses = [event for event in table.pause_events if not event.resumed]
-    if not pauses:
+    if table.paused_at is None or start is None or not pauses:
         return timeline
     pause = next((event for event in pauses if event.source == start.source), pauses[-1])
     # If the pause's timestamp was in the future, `pause.date` is not when it happened.

@@ -8,7 +8,6 @@ from typing import Any
 
 from actors.archive.chain import append
 from actors.archive.database import Archive
-from actors.archive.records import to_record
 from actors.broker.rabbitmq import RabbitTransport
 from actors.policy import load_bundled
 from actors.timeline import audit_messages
@@ -17,6 +16,7 @@ from tests.bench.harness import Service
 from tests.bench.report import BenchmarkError, Result
 from tests.support.archiver import new_archive, simulated_records
 from tests.support.postgres import Postgres, find_postgres
+from tests.support.stories import to_record
 from tests.support.workload import MixedWorkload
 
 START = 1_767_225_600 * SECOND

@@ -18,7 +18,7 @@ import sqlalchemy as sa
 from actors.archive import chain, database, retention, verification
 from actors.archive.database import Archive, ArchiveError
 from actors.archive.export import Format, export
-from actors.archive.records import VerificationError, notice_id, read_content, to_record
+from actors.archive.records import VerificationError, notice_id, read_content
 from actors.archive.schema import Kind, players, records, state, unreadable
 from actors.archive.verification import Head, verify
 from actors.contract.audit import UnreadableRecord
@@ -26,6 +26,7 @@ from actors.timeline import audit_messages
 from statecharts.base.time import SECOND, to_rfc3339
 from tests.support.archiver import BY, new_archive
 from tests.support.cli import invoke
+from tests.support.stories import to_record
 from tests.support.timelines import DECISION_APPLIED, FOLDED, POLICIES, START, TimedEvent, play
 
 NOW = 1000

@@ -19,7 +19,6 @@ import pytest
 
 from actors.archive import chain, database, retention
 from actors.archive.database import Archive
-from actors.archive.records import to_record
 from actors.archive.schema import records
 from actors.archive.stories import fill
 from actors.cli import spool
@@ -28,6 +27,7 @@ from statecharts.base.time import to_rfc3339
 from tests.integration.test_archive_commands import NOW, POLICY, append, head_of, set_aside, turn
 from tests.support.archiver import BY, new_archive
 from tests.support.cli import invoke
+from tests.support.stories import to_record
 from tests.support.timelines import FOLDED, play
 from tests.support.tools import require_linux, require_program, run_tool
 from tests.system.deployment.files import copy_deploy

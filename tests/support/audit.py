@@ -11,14 +11,13 @@ import sqlalchemy as sa
 
 from actors.archive.archiver import Archiver
 from actors.archive.database import Archive
-from actors.archive.records import to_record
 from actors.archive.schema import Kind
 from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.broker.topology import shared_topology
 from actors.broker.transport import Connection, Message
 from actors.timeline import audit_messages
 from actors.timeline.replays import ReplayStart
-from tests.support.stories import read_story
+from tests.support.stories import read_story, to_record
 from tests.support.timelines import ShardDriver
 
 

@@ -72,6 +72,12 @@ def find_losses(db, *arguments):
     return page._replace(turns=[turn.as_json() for turn in page.turns])
 
 
+def to_record(event, now=0):
+    """Return the archive's record for a CloudEvent, or None if it does not keep such events."""
+    record, _ = read_event(event, now)
+    return record
+
+
 def derive_columns(record):
     """Return a record's columns, with the judgements that `stories` has for a timeline."""
     columns, value = read_event(record, 0)

@@ -17,7 +17,7 @@ import sqlalchemy as sa
 
 from actors.archive import chain, retention
 from actors.archive.database import Archive, ArchiveError
-from actors.archive.records import VerificationError, to_record
+from actors.archive.records import VerificationError
 from actors.archive.schema import JUDGEMENTS, Kind, players, records, state, unreadable
 from actors.archive.verification import verify
 from actors.broker.clock import SystemClock
@@ -27,6 +27,7 @@ from tests.support.archiver import BY, new_archive
 from tests.support.audit import archived
 from tests.support.cli import invoke
 from tests.support.postgres import Postgres
+from tests.support.stories import to_record
 from tests.support.timelines import DECISION_APPLIED, FOLDED, POLICIES, START, TimedEvent, play
 from tests.support.tools import run_tool
 from tests.system.deployment.broker import generate_passwords

@@ -2,11 +2,11 @@
 
 import pytest
 
-from actors.archive.records import to_record
 from actors.contract.examples import OUTPUT_EXAMPLES
 from actors.timeline import audit_messages
 from actors.worker.outputs import output_message
 from statecharts.messages.outputs import TableState
+from tests.support.stories import to_record
 
 # A reply to a query goes directly to its sender, and is no part of a commit's messages.
 PUBLISHED = [name for name in OUTPUT_EXAMPLES if name != TableState.name]

@@ -13,7 +13,7 @@ import yaml
 from actors.archive import chain, retention
 from actors.archive.database import Archive
 from actors.archive.queries import Coverage, TurnFilter, find_decisions, policy_text
-from actors.archive.records import VerificationError, to_record
+from actors.archive.records import VerificationError
 from actors.archive.report import build_report
 from actors.archive.schema import stories
 from actors.archive.verification import verify
@@ -27,7 +27,7 @@ from statecharts.policies.policy import Policy
 from tests.support.archiver import BY
 from tests.support.audit import archived
 from tests.support.cli import invoke
-from tests.support.stories import find_turns, read_story
+from tests.support.stories import find_turns, read_story, to_record
 from tests.support.timelines import (
     DECISION_APPLIED,
     FOLDED,

@@ -25,7 +25,7 @@ from actors import policy as policies
 from actors.archive import retention, schema, stories
 from actors.archive.database import Archive
 from actors.archive.queries import TurnFilter
-from actors.archive.records import _find_digest, to_record
+from actors.archive.records import _find_digest
 from actors.archive.report import build_report
 from actors.archive.schema import Kind, records
 from actors.broker.topology import AUDIT
@@ -43,7 +43,7 @@ from tests.support.audit import archived
 from tests.support.cli import invoke
 from tests.support.postgres import Postgres, find_postgres
 from tests.support.recorded import RecordedShard
-from tests.support.stories import find_losses
+from tests.support.stories import find_losses, to_record
 from tests.support.timelines import (
     DECISION_APPLIED,
     DISCARD,

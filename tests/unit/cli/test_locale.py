@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from actors.archive import chain, stories
-from actors.archive.records import to_record
 from tests.support.archiver import new_archive
 from tests.support.service import ROOT
+from tests.support.stories import to_record
 from tests.support.timelines import FOLDED, play
 
 pytestmark = pytest.mark.extended

@@ -9,14 +9,13 @@ import pytest
 from actors.archive.chain import Record, append, scan
 from actors.archive.database import Archive
 from actors.archive.queries import TurnFilter, coverage
-from actors.archive.records import to_record
 from actors.archive.schema import Kind, records, state
 from actors.console.archive import HOUR, MINUTE, query, read_statistics
 from statecharts.base.time import to_rfc3339
 from tests.support.archiver import new_archive
 from tests.support.console.client import Client, in_state, running_console
 from tests.support.postgres import Postgres
-from tests.support.stories import find_turns
+from tests.support.stories import find_turns, to_record
 from tests.support.workers import WorkerHarness
 
 

@@ -13,7 +13,6 @@ import pytest
 from actors.archive import retention
 from actors.archive.export import Format, export
 from actors.archive.queries import TurnFilter
-from actors.archive.records import to_record
 from actors.archive.schema import Kind
 from actors.contract import audit
 from actors.policy import scenarios, simulate
@@ -27,7 +26,7 @@ from tests.support.cli import invoke
 from tests.support.readme import ROOT
 from tests.support.recorded import RecordedShard
 from tests.support.schemas import load_schema, message_validator, strict_validator
-from tests.support.stories import find_turns, format_turn
+from tests.support.stories import find_turns, format_turn, to_record
 from tests.support.timelines import (
     DECISION_APPLIED,
     DISCARD,

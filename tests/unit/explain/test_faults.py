@@ -97,7 +97,7 @@ def test_turn_that_a_restart_cancelled_has_a_reply(tmp_path):
 
 
 @pytest.mark.parametrize("closing", [cancel(9), start(9, "next", contributed=150)])
-def test_restart_without_a_replay_is_not_said_to_have_undone_the_turn(tmp_path, closing):
+def test_restart_without_a_replay_is_not_reported_to_have_undone_the_turn(tmp_path, closing):
     # The first engine may have saved a call, and crashed before its report reached the broker.
     reply = look_up(tmp_path, start(0), closing)[FIRST]["reply"]
     assert "restarted on our side" in reply

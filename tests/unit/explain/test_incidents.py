@@ -6,13 +6,13 @@ from contextlib import asynccontextmanager
 import pytest
 
 from actors.archive import chain, queries, stories
-from actors.archive.records import to_record
 from actors.broker.topology import AUDIT
 from actors.explain.reply import write_reply
 from seatwarden_client import Engine, Gateway
 from tests.support.archiver import new_archive
 from tests.support.audit import audit_records
 from tests.support.clients import betting_turn
+from tests.support.stories import to_record
 
 
 class Room:
