@@ -21,7 +21,7 @@ from actors.policy import PolicyError, documents, scenarios
 from actors.policy.scenarios import FlowDumper, Scenario, format_entries
 from actors.shard.result import ShardStep
 from actors.shard.shard import Shard
-from actors.timeline.late_reports import LateReport
+from actors.timeline.late_reports import LateHold, LateReport
 from actors.timeline.recorder import AuditRecord, Recorder
 from actors.timeline.timeline import Timeline
 from statecharts.base.time import SECOND
@@ -202,7 +202,8 @@ def _select_record(audit: list[AuditRecord], turn_id: str | None) -> TimelineRec
         return None
     turn_id = turn_id or timelines[-1].turn_id
 
-    late = [read_event(item.as_json(), 0) for item in audit if isinstance(item, LateReport)]
+    reports = (item for item in audit if isinstance(item, LateReport | LateHold))
+    late = [read_event(report.as_json(), 0) for report in reports]
     own = [read_record(item.as_json()) for item in timelines if item.turn_id == turn_id]
     merged = [merge(record, [report for _, report in late]) for record in own]
     return max(

@@ -201,9 +201,14 @@ class Connection:
         return [event for pair in product(connects, resets) if _restates(*pair) for event in pair]
 
     @property
+    def _is_restated_after_outage(self) -> bool:
+        # Without an outage, the gateway may have restarted, and the player reconnected at once.
+        return bool(self._restatements and self._timeline.select(Outage))
+
+    @property
     def was_only_restated(self) -> bool:
         """Whether a gateway's reset seemed to cut the player off, although no socket had closed."""
-        return bool(self._restatements) and not (self.was_cut_off and self.shows_disconnect)
+        return self._is_restated_after_outage and not (self.was_cut_off and self.shows_disconnect)
 
     @property
     def losses_in_turn(self) -> int:
@@ -505,7 +510,8 @@ class Connection:
             elif isinstance(entry, LateDisconnect):
                 changes.append(_Change(entry.disconnected_at, _name_absence(entry), entry))
             elif isinstance(entry, Event) and entry.presence and self._concerns_player(entry):
-                if entry.type == Trigger.GATEWAY_RESET and entry in self._restatements:
+                is_restated = self._is_restated_after_outage and entry in self._restatements
+                if is_restated and entry.type == Trigger.GATEWAY_RESET:
                     continue
                 if entry.is_leave:
                     left_at = max(left_at, entry.effective_time)

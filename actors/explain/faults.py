@@ -116,7 +116,7 @@ def _find_gateway_faults(
         return
 
     cause: str = Impairment.GATEWAY_RESET
-    if connection.was_only_restated and timeline.select(Outage):
+    if connection.was_only_restated:
         cause = Impairment.OUTAGE  # The gateway did nothing wrong. It had lost the broker too.
     elif impairment and is_impaired:
         cause = impairment

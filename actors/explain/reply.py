@@ -592,9 +592,11 @@ def _describe_doubt(story: Story, fault: faults.Fault) -> str:
 
 
 def _describe_late_hold(story: Story) -> Iterator[str]:
+    if story.fault != faults.Fault(faults.NO_GATEWAY, is_certain=False):
+        return
     for hold in story.timeline.select(LateHold):
-        yield f"At {_format_time(hold.at)}, we found that no player could reach our servers."
-        yield "We cannot tell whether that had already kept you from returning."
+        yield f"At {_format_time(hold.at)}, we had no contact with any player."
+        yield "We cannot tell whether a disruption on our side had kept you from returning."
 
 
 def _describe_late_disconnects(story: Story) -> Iterator[str]:

@@ -38,6 +38,8 @@ DELAY = 5 * SECOND
 """How long a hold waits after a gateway's expiry, which may be a short freeze or a backlog."""
 REACTION_TIME = 2 * SECOND
 """An action that comes sooner than this in its turn may have been selected in advance."""
+MAX_UNNOTICED = 15 * SECOND
+"""How long before a hold its failure can have begun. An older loss of players had another cause."""
 MAX_HOLDS = 16
 """The number of ended holds that are remembered."""
 FORGET_AFTER = 3600 * SECOND
@@ -119,7 +121,7 @@ class HoldMonitor:
         self.state = replace(state, has_begun=True)
         last = self._gateways.find_last_service()
         failed_after = last.failed_after if last and last.failure else state.start
-        since = max([failed_after, *(hold.end for hold in state.ended)])
+        since = max(failed_after, state.start - MAX_UNNOTICED, *(hold.end for hold in state.ended))
         return [HoldChange(state.start, None, state.cause, since)]
 
     def follow_step(self, outcome: Outcome, stop: int) -> list[HoldChange]:

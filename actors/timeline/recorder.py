@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from msgspec import Struct
-from msgspec.structs import replace
+from msgspec.structs import astuple, replace
 
 from actors.shard.holds import HoldChange
 from actors.shard.published import user_of
@@ -95,7 +95,8 @@ class Recorder:
                 case PolicyReplacement():
                     turns.record_replacement(self._seats[step.key], step)
                 case HoldChange(unnoticed_since=int(since)):
-                    recorded.records.extend(self._find_late_holds(since, step.start))
+                    late = self._find_late_holds(since, step.start)
+                    recorded.records.extend(sorted(late, key=lambda item: astuple(item.turn)))
                 case Eviction():
                     self._forget(step.keys)
         return recorded
@@ -184,9 +185,9 @@ class Recorder:
             recorded.records.extend(self._follow_hand(step.event, step.at, date))
 
     def _find_late_holds(self, since: int, start: int) -> Iterator[LateHold]:
-        for key, recording in sorted(self._seats.items()):
+        for key, recording in self._seats.items():
             for timeout in recording.timeouts:
-                if timeout.is_absent and timeout.decided_at >= since:
+                if timeout.is_absent and since <= timeout.decided_at <= start:
                     yield LateHold(timeout.identify(*key), start)
 
     def _follow_hand(self, event: Event, at: int, date: int) -> Iterator[HandEnd]:

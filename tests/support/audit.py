@@ -16,6 +16,7 @@ from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.broker.topology import shared_topology
 from actors.broker.transport import Connection, Message
 from actors.timeline import audit_messages
+from actors.timeline.late_reports import LateHold
 from actors.timeline.replays import ReplayStart
 from tests.support.stories import read_story, to_record
 from tests.support.timelines import ShardDriver
@@ -24,8 +25,13 @@ from tests.support.timelines import ShardDriver
 async def publish(connection: Connection, driver: ShardDriver) -> None:
     """Write outputs and timelines to the audit stream, as a worker does."""
     outputs = [output.cloudevent() for output in driver.outputs]
-    replays = [item.as_json() for item in driver.shard.records if isinstance(item, ReplayStart)]
-    records = [*outputs, *driver.records, *driver.late_reports, *replays]
+    others = [item for item in driver.shard.records if isinstance(item, ReplayStart | LateHold)]
+    records = [
+        *outputs,
+        *driver.records,
+        *driver.late_reports,
+        *(item.as_json() for item in others),
+    ]
     for message in audit_messages.encode(records, driver.shard.policies.by_digest):
         await connection.publish(message)
 

@@ -13,7 +13,7 @@ from actors.archive.verification import verify
 from statecharts.base.time import SECOND, to_rfc3339
 from tests.support.audit import archived
 from tests.support.cli import invoke
-from tests.support.holds import SPARE, held_turn
+from tests.support.holds import CONNECTED, LATE_HOLD, SPARE, held_turn
 from tests.support.recorded import RecordedShard
 from tests.support.stories import describe_record, format_turn, summarize_record
 from tests.support.timelines import NEW_SESSION, POLICIES, START, ShardDriver, TimedEvent
@@ -177,6 +177,21 @@ def test_hold_is_shown_with_its_start_and_the_whole_stop():
     [hold] = [entry for entry in page["record"]["entries"] if entry["kind"] == "hold"]
     assert [row["time"] for row in page["rows"] if row["label"] == "Turn held"] == [hold["start"]]
     assert f"clock for {page['record']['facts']['stopped_ms'] / 1000:g} s" in page["reply"]
+
+
+@pytest.mark.parametrize("has_ended_earlier", [False, True])
+def test_reply_mentions_a_late_hold_only_if_the_list_does(tmp_path, has_ended_earlier):
+    ending = replace(act(30, FIRST, "fold", "engine"), arrives=49)
+    events = [CONNECTED, start(0), *LATE_HOLD, *[ending] * has_ended_earlier]
+    page = read(tmp_path, play(*sorted(events, key=lambda event: event.arrival)))[FIRST]
+    assert page["loss"] == (None if has_ended_earlier else ("no-gateway", False))
+    assert ("any player" in page["reply"]) != has_ended_earlier
+
+
+def test_restart_under_the_same_source_is_an_interruption(tmp_path):
+    restart = reset(15), beat(15.01, 600), join(15.5, NEW_SESSION)
+    page = read(tmp_path, run(SPARE, join(-5), start(0), beat(3, 2.5), *restart))[FIRST]
+    assert "interrupted" in page["reply"]
 
 
 # -- A period

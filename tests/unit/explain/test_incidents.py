@@ -155,3 +155,20 @@ async def test_player_who_had_left_is_not_listed_for_a_late_hold(virtual_seatwar
         await turn
         await asyncio.sleep(10)
         assert await room.list_losses() == []
+
+
+async def test_hold_lists_no_timeout_from_minutes_before(virtual_seatwarden, tmp_path):
+    """Once the gateway that served last is forgotten, another one's old loss counts as the last."""
+    async with open_room(virtual_seatwarden, tmp_path) as room:
+        neighbour = virtual_seatwarden.player(room.gateways[0], "p3")
+        neighbour.session.join("t1", 2)
+        await asyncio.sleep(3)
+        room.players[0].is_silent = True
+        neighbour.is_silent = True
+        await asyncio.sleep(30)
+        await (await room.start())
+        room.players[1].session.close()
+        await asyncio.sleep(60)
+        await room.gateways[1].close()
+        await asyncio.sleep(330)
+        assert await room.list_losses() == []
