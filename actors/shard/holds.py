@@ -39,7 +39,12 @@ DELAY = 5 * SECOND
 REACTION_TIME = 2 * SECOND
 """An action that comes sooner than this in its turn may have been selected in advance."""
 MAX_UNNOTICED = 15 * SECOND
-"""How long before a hold its failure can have begun. An older loss of players had another cause."""
+"""How far before a hold's start `HoldChange.unnoticed_since` can lie.
+
+Once the gateway that served last is forgotten, another gateway's loss from minutes ago can begin a
+hold. Without this limit, every timeout since that loss would be listed for a refund. The limit
+covers `DELAY` and a heartbeat's TTL of up to 10 seconds.
+"""
 MAX_HOLDS = 16
 """The number of ended holds that are remembered."""
 FORGET_AFTER = 3600 * SECOND
@@ -72,7 +77,10 @@ class HoldChange(Struct, frozen=True):
     end: int | None
     cause: Impairment
     unnoticed_since: int | None = None
-    """For a beginning: from this time on, the failure may have kept players out without a hold."""
+    """From this time until `start`, players may already have been unable to reach the room.
+
+    It is None if the hold has ended.
+    """
 
 
 class HoldMonitor:

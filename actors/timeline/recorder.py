@@ -7,6 +7,8 @@ Each step of a seat can add to three kinds of record. A *timeline* lists what ha
 (see `turns` and `uncovered`). A *late report* is a disconnect or reconnect that arrives too late to
 affect a timeout (see `late_reports`). A *shadow comparison* compares an engine's own timeout with
 what the policy would have done (see `shadow`).
+
+The start of a hold adds a `LateHold` for each absent player who had timed out just before it.
 """
 
 from collections.abc import Iterable, Iterator, Mapping

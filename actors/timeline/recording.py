@@ -20,7 +20,7 @@ class SeatRecording(Struct, array_like=True, gc=False):
     timeline: Timeline | None = None
     """The timeline of the current turn."""
     timeouts: tuple[Timeout, ...] = ()
-    """Recent timeouts for which a disconnect or reconnect may still be reported."""
+    """Recent timeouts for which a disconnect, a reconnect or a hold may still be reported."""
     shadows: tuple[shadow.Shadow, ...] = ()
     """Recent turns that the engine timed out, and that would still be open under the policy."""
     users: SessionUsers = ()
