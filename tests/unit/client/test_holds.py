@@ -77,6 +77,16 @@ async def test_proxy_fails(room, sizes, is_silent):
     await room.check_wait()
 
 
+@pytest.mark.parametrize(("reason", "warnings"), [(None, 1), ("server-restart", 0)])
+async def test_gateway_suspects_its_proxy_only_if_it_knows_no_cause(room, caplog, reason, warnings):
+    await room.add_gateway(12)
+    await room.start_turn()
+    caplog.clear()
+    room.drop_sockets(reason)
+    assert sum("proxy" in message for message in caplog.messages) == warnings
+    await room.check_wait()
+
+
 async def test_gateway_is_restarted_behind_the_failed_proxy(room):
     gateway = await room.add_gateway(12)
     await room.start_turn()

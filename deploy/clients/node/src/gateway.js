@@ -57,9 +57,9 @@ export class Gateway extends Client {
    * Publish a reset, after which the service counts the disconnects of the last 10 seconds as the operator's failure.
    * This cannot wait for the next heartbeat, because a turn's deadline may come first.
    */
-  _reportMassLoss() {
+  _reportMassLoss({ isCauseKnown }) {
     if (this._isClosing) return;
-    this._log('warn', MASS_LOSS);
+    if (!isCauseKnown) this._log('warn', MASS_LOSS);
     this.#reset();
     for (const session of this.#sessions) session._forgetConnects();
   }
