@@ -209,6 +209,29 @@ for (const [name, fail] of Object.entries(FAILED_SAVES)) {
   });
 }
 
+for (const checksSignal of [false, true]) {
+  test(`an idle wait whose AbortError has no cause ${checksSignal ? 'stops after throwIfAborted' : 'fails its loop'}`, async (t) => {
+    const { engine } = await start(t);
+    t.hasUnsavedAction = !checksSignal;
+    const idle = deferred();
+    const play = async (tableId, signal) => {
+      startTurn(engine, tableId).act('draw');
+      idle.resolve();
+      try {
+        await once(signal, 'abort');
+        throw new DOMException('The request has stopped', 'AbortError');
+      } catch (error) {
+        if (checksSignal) signal.throwIfAborted();
+        throw error;
+      }
+    };
+    engine.runTable('t1', play, NEW);
+    await idle.promise;
+    if (checksSignal) await engine.close();
+    else await assert.rejects(engine.close(), { code: 'unsaved' });
+  });
+}
+
 const RETRIED_CALLS = {
   runTable: (engine) => engine.runTable('t1', () => {}).wait(),
   startTurn: (engine) => startTurn(engine, 't1').outcome,
@@ -307,10 +330,20 @@ test("a click with a caller's mistake is refused, but options that a player may 
   const { engine, errors } = await start(t);
   const turn = engine.startTurn({ ...TURN, table_id: 't1', turn_id: 'u1' }, STEP);
   assert.throws(() => engine.click('t1', 7, 'h1.0', 'call'), { code: 'invalid' });
-  for (const options of [300, '300', 0, true]) assert.equal(engine.click('t1', 'p1', 'h1.0', 'call', options), false);
+  for (const options of [300, '300', true]) assert.equal(engine.click('t1', 'p1', 'h1.0', 'call', options), false);
   assert.equal(errors.length, 1);
   assert.ok(engine.click('t1', 'p1', 'h1.0', 'call', null));
   assert.deepEqual(await turn.outcome, { by: 'player', action: 'call' });
+});
+
+test('a click counts if its options are falsy, as after `size && { data: size }`', async (t) => {
+  const { engine, errors } = await start(t);
+  for (const options of [undefined, null, false, 0, NaN, '']) {
+    const turn = engine.startTurn({ ...TURN, table_id: 't1', turn_id: crypto.randomUUID() }, STEP);
+    assert.ok(engine.click('t1', 'p1', 'h1.0', 'call', options));
+    assert.deepEqual(await turn.outcome, { by: 'player', action: 'call' });
+  }
+  assert.deepEqual(errors, []);
 });
 
 test('early clicks are forgotten when their player leaves', async (t) => {
