@@ -163,7 +163,7 @@ export class Table {
     this.#outdatedRead = this.#readsBegun;
     this.#endRecovery();
 
-    // The backend must not pay out a game that another engine will continue.
+    // Let the loop's `wait` report that another engine must continue the game.
     const interrupted = reason === 'takeover' ? this.latestLoop : this.loop;
     if (reason && interrupted) {
       interrupted.interruption = stoppedError(reason, `${message} before the game at table ${this.id} had ended`);

@@ -91,7 +91,7 @@ export class Tables {
     this.#unsaved.delete(id);
   }
 
-  /** Throw if a payout at the table could miss an action. */
+  /** Throw if the table's loop has failed after an action. */
   checkSaved(id) {
     if (this.#unsaved.has(id)) throw unsavedError(`The loop of table ${id} has failed`, this.#unsaved.get(id));
   }

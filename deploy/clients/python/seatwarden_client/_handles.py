@@ -220,18 +220,18 @@ class TableRun:
     async def wait(self) -> None:
         """Wait until the loop has ended, and the table has no calls of `on_outcome` left.
 
-        This does not stop the table, and never waits for RabbitMQ. Wait before you pay the players
-        out, and before you reuse the table's id. Cancelling the wait changes nothing.
+        This does not stop the table, and never waits for RabbitMQ. Wait before you reuse the
+        table's id. Cancelling the wait changes nothing.
 
-        It returns only if the game has ended: the loop has returned by itself, or you have
-        published `TableClosed`. With `on_outcome`, the loop returns early, so this method also
-        returns between two hands. Such a server must pay out only after `TableClosed`.
+        A return shows only that these functions have ended without an error. With `on_outcome`,
+        that is also true between two hands. The client cannot know whether your game is over, or
+        whether you have saved it, so pay only from the saved game.
 
         Raises:
             Exception: Whatever the loop or a call of `on_outcome` has raised, except the
                 `ClientClosedError` with which a stop ends the loop.
             TableStoppedError: If `close`, `release_table` or another engine has stopped the table
-                first. The next engine continues that game, so do not pay it out.
+                first.
             UnsavedActionsError: If the engine has closed without waiting for the table's end.
             ClientError: If it is called by this loop or by the table's `on_outcome`, or from
                 outside the client's event loop.

@@ -53,7 +53,7 @@ class Run:
             self.ended.set()
 
     def stop(self, message: str, reason: StopReason) -> None:
-        """Prevent a payout if another engine will continue the game."""
+        """Let `wait` fail if the stop has interrupted the run, or was a takeover."""
         if reason == "takeover" or not all(work.has_returned for work in self.work):
             problem = f"{message} before the game at table {self.table_id} had ended"
             self.interruption = TableStoppedError(problem, reason)
