@@ -11,7 +11,7 @@ import sqlalchemy as sa
 
 from statecharts.base.digests import digest128
 
-REVISION = "0004"
+REVISION = "0005"
 
 
 class Kind(StrEnum):

@@ -142,6 +142,7 @@ def _summarize_replay(timeline: Timeline) -> audit.Replay:
         by=ending.by if ending.is_action else None,
         action=ending.final_action if ending.is_action else None,
         ended_at=ending.at or None,
+        may_be_undo=bool(timeline.replay_of and timeline.replay_of.may_be_undo),
     )
 
 

@@ -171,6 +171,7 @@ class Payload(_Object, frozen=True, kw_only=True):
     kind: str | None = None
     variant: str | None = None
     street: str | None = None
+    step: str | None = None
     policy: str | None = None
     connected: bool | None = None
     to_call: int | str | None = None
@@ -615,8 +616,8 @@ class TurnLink(_Object, frozen=True, kw_only=True):
 class EarlierTurn(TurnLink, omit_defaults=False, frozen=True, kw_only=True):
     """The seat's previous turn. If only its id and start are given, it ended in a fold.
 
-    If that turn was a replay without an action, the other fields give any action of the player's
-    that was lost before it.
+    If that turn was itself a replay, in which the player did not act, the other fields can give an
+    action of the player's that was lost before it.
     """
 
     by: str | None = None
@@ -625,6 +626,11 @@ class EarlierTurn(TurnLink, omit_defaults=False, frozen=True, kw_only=True):
     """The name of the action that was reported, or else decided, if it is known."""
     ended_at: Timestamp | None = None
     """When the action was taken. Null if none was reported."""
+    may_be_undo: bool = False
+    """Whether the engine may have undone that turn on purpose.
+
+    That is possible if a turn had no `step`, and nothing shows a restart between the two.
+    """
 
 
 class Replay(TurnLink, frozen=True, kw_only=True):
@@ -639,6 +645,8 @@ class Replay(TurnLink, frozen=True, kw_only=True):
     """The name of the action, if it is known."""
     ended_at: Timestamp | None
     """When the turn closed. Null if that was not reported."""
+    may_be_undo: bool = False
+    """Whether the engine may have undone the earlier turn on purpose, as in `replay_of`."""
 
 
 class TurnData(TurnIdentity, frozen=True, kw_only=True):

@@ -1,9 +1,9 @@
 """Work out whether a failure of the operator affected a turn, and how sure that is.
 
-A fault is *certain* only if the record shows what the player lost: an action that they had made, or
-time that a late report cost them. After any other failure, nobody knows whether they would have
-acted, so the fault is *possible*. The headline, the reply and the list of losses all take their
-verdict from `find_faults`.
+A fault is *certain* only if the record shows what the player lost: an action that they had made and
+did not get, or time that a late report cost them. After any other failure, nobody knows whether
+they lost anything, so the fault is *possible*. The headline, the reply and the list of losses all
+take their verdict from `find_faults`.
 
 The module `ending` defines the other terms.
 """
@@ -13,10 +13,11 @@ from typing import NamedTuple
 
 from actors.contract.audit import NOT_COVERED, LateHold
 from actors.explain.connection import Connection
-from actors.explain.ending import Ending, How
+from actors.explain.ending import Ending, How, find_action
 from actors.explain.record import Timeline
 from statecharts.base.states import Impairment, Trigger
 from statecharts.model.presence import LEFT, Presence
+from statecharts.policies.rules import Action
 
 LOST_ACTION = "lost-action"
 RESTART = "engine-restart"
@@ -49,17 +50,32 @@ def find_faults(timeline: Timeline, ending: Ending, connection: Connection) -> l
 def _find_engine_faults(timeline: Timeline, ending: Ending) -> Iterator[Fault]:
     earlier = timeline.replay_of
     replay = timeline.replay
-    has_acted = ending.how is How.PLAYER or (earlier and earlier.by == How.PLAYER)
     # Nothing is lost if the player's action counts in the end, as when a gateway repeats a click.
     stands = replay.by in (None, How.PLAYER) if replay else ending.how is How.PLAYER
-    if has_acted and not stands:
-        yield Fault(LOST_ACTION, is_certain=True)
+    decided = ending.decision.action if ending.decision else None
+    automatic = replay.action if replay else ending.action or decided
+    if not stands and replay and ending.how is How.PLAYER:
+        yield _judge_lost_action(ending.action, automatic, may_be_undo=replay.may_be_undo)
+    elif not stands and earlier and earlier.by == How.PLAYER:
+        yield _judge_lost_action(earlier.action, automatic, may_be_undo=earlier.may_be_undo)
 
     # The player may have acted while the engine was down, even if the service then decided.
     is_repeat = earlier and earlier.by is None
     may_be_repeat = timeline.follows and timeline.follows.by in (None, How.PLAYER)
     if is_repeat or may_be_repeat or ending.was_restarted:
         yield Fault(RESTART)
+
+
+def _judge_lost_action(lost: str | None, automatic: str | None, *, may_be_undo: bool) -> Fault:
+    """Return the fault for an action that did not stand, which is certain if it made a difference.
+
+    The player may have got what they chose if the automatic action has the same name. That includes
+    a discard, whose card a link between turns lacks. An engine's own code may mean any action.
+    """
+    meaning = find_action(lost)
+    # A player's "all in" is a bet. Only the automatic action of that name is all-in protection.
+    is_same = meaning == find_action(automatic) and meaning != Action.PROTECT
+    return Fault(LOST_ACTION, is_certain=not (may_be_undo or meaning is None or is_same))
 
 
 def _find_service_faults(

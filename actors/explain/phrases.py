@@ -36,7 +36,7 @@ TOO_LATE: Mapping[str, str] = {
     "nothing": "after the turn had timed out",
 }
 FAULTS: Mapping[str, str] = {
-    faults.LOST_ACTION: "the engine lost the player's action, and the turn was started again",
+    faults.LOST_ACTION: "the player's action did not stand, and the turn was started again",
     faults.RESTART: "an engine restarted the table during this turn or the player's previous one",
     faults.NO_GATEWAY: "the service had no contact with any player",
     faults.FALLBACK: "the engine had to end the turn without the policy",

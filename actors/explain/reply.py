@@ -3,8 +3,9 @@
 Like the operator's explanation in `answer`, the reply depends only on the turn's `Story`, and
 follows the rules in that module's docstring. The module `ending` defines the terms used here.
 
-A reply states what happened and what the player got, and does not speculate. It admits a fault only
-if that is certain (see `faults`). It claims no more than a record shows:
+A reply states what happened and what the player got, and does not speculate. It names the outages
+and delays that the record shows, but admits that one cost the player something only if that is
+certain (see `faults`). It claims no more than a record shows:
 
 - An action has the time at which the game applied it. The player may have clicked long before, if
   their gateway repeated the click after a restart.
@@ -20,7 +21,6 @@ from actors.contract.audit import (
     Decision,
     EarlierTurn,
     Hold,
-    LateHold,
     Replay,
 )
 from actors.explain import faults
@@ -117,13 +117,10 @@ def _explain_own_action(story: Story) -> Iterator[str]:
     elif story.timeline.replay_of or story.bank_use or story.timeline.facts.held_ms:
         yield from _describe_holds(story)
         yield from _describe_interruption(story)
-        yield _describe_own_action(story.ending) + "."
+        ending = story.ending
+        yield f"The game applied your action{_format_applied(ending)} at {_format_time(ending.at)}."
         yield from _describe_time_bank(story)
         yield from _describe_faults(story)
-
-
-def _describe_own_action(ending: Ending) -> str:
-    return f"The game applied your action{_format_applied(ending)} at {_format_time(ending.at)}"
 
 
 def _explain_timeout(story: Story) -> list[str]:
@@ -165,7 +162,6 @@ def _explain_timeout(story: Story) -> list[str]:
     sentences += _describe_time_bank(story)
 
     sentences += _describe_late_disconnect(story)
-    sentences += _describe_late_hold(story)
     sentences += _describe_missing_rules(story)
     sentences += _describe_faults(story)
     return sentences
@@ -201,7 +197,8 @@ def _introduce_turn(story: Story) -> Iterator[str]:
     if link := story.timeline.replay_of:
         yield "It was played again in place of an earlier turn, which did not stand."
         if link.by == How.PLAYER:
-            yield f"Earlier, {_describe_link(link)}."
+            time = _format_time(link.ended_at or "")
+            yield f"Your action{_format_linked(link)} at {time} therefore did not count."
     elif story.timeline.follows and story.timeline.follows.by:
         yield f"In your previous turn, {_describe_link(story.timeline.follows)}."
 
@@ -235,7 +232,9 @@ def _describe_holds(story: Story) -> Iterator[str]:
     held = story.timeline.facts.held_ms * MILLISECOND
     if not held:
         return
-    starts = [f"at {_format_time(hold.start)}" for hold in story.timeline.select(Hold)]
+    # If the report of the turn's end was late, the service went on recording holds after that end.
+    holds = (hold for hold in story.timeline.select(Hold) if hold.start < story.timeline.last_time)
+    starts = [f"at {_format_time(hold.start)}" for hold in holds]
     when = " and ".join(starts) or "for a time"
     yield (
         f"We had no contact with any player {when}, so we stopped your clock for"
@@ -485,10 +484,14 @@ def _describe_outcome(story: Story) -> str | None:
     return f"The automatic action was {action}, but we have no record that the game applied it."
 
 
+def _format_linked(link: EarlierTurn | Replay) -> str:
+    name = _name_action(link.action or "")
+    return f" ({name})" if name else ""
+
+
 def _describe_link(link: EarlierTurn | Replay) -> str:
     """State how another turn ended."""
-    name = _name_action(link.action or "")
-    action = f" ({name})" if name else ""
+    action = _format_linked(link)
     time = _format_time(link.ended_at or "")
     if link.by is None:
         return "we have no record of an action in it"
@@ -502,11 +505,14 @@ def _describe_link(link: EarlierTurn | Replay) -> str:
 def _describe_replay(story: Story, replay: Replay) -> str:
     ending = story.ending
     if ending.how is How.PLAYER:
-        first = f"{_describe_own_action(ending)}, but this turn did not stand."
+        time = _format_time(ending.at)
+        first = f"Your action{_format_applied(ending)} was recorded at {time}, but did not stand."
     elif ending.is_action or story.timeline.decision:
         first = "An automatic action was recorded for this turn, but it did not stand."
-    else:
+    elif ending.was_restarted:
         first = "The game was restarted on our side, and cancelled this turn."
+    else:
+        first = "The game cancelled this turn."
     start = _format_time(replay.started_at)
     return f"{first} The turn was played again from {start}, and {_describe_link(replay)}."
 
@@ -538,12 +544,6 @@ def _describe_faults(story: Story) -> Iterator[str]:
         loss = "all-in protection" if late and late.missed == "protection" else "time"
         loss = "your action" if fault.cause == faults.LOST_ACTION else loss
         yield f"A fault on our side cost you {loss}."
-
-
-def _describe_late_hold(story: Story) -> Iterator[str]:
-    if story.ending.awaited_decision:
-        for hold in story.timeline.select(LateHold):
-            yield f"We had no contact with any player at {_format_time(hold.at)}."
 
 
 def _describe_late_disconnect(story: Story) -> Iterator[str]:

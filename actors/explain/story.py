@@ -1,7 +1,8 @@
-"""A turn's story: everything that explanations, lists and the report state about the turn.
+"""A turn's story: the conclusions that explanations, lists and the report have in common.
 
-The story of any timeline that `record` has read can be printed. Its readers only
-word or count what they find here, so they cannot disagree with each other.
+Any timeline that `record` has read has a story. The readers of a story take from it how the turn
+ended, who was at fault and how much time the player got, so they agree on those points. For the
+details of their sentences, `answer` and `reply` also read the timeline itself.
 
 The module `ending` defines the terms *at the table*, *closing*, *shadow turn* and *left to the
 engine*. *Extra time* is the time after the end of the turn that a player used because they had

@@ -8,6 +8,9 @@ lost for timing out.
 So a seat remembers its last turn. A replay's timeline names that turn, and both are recorded.
 A short record announces the replay as soon as it starts, because its timeline can take minutes.
 `actors.archive.turns` follows the link when it loads the earlier turn.
+
+If both turns have a `step`, the later one is a replay exactly if its step is the same. Otherwise
+`_guess_replay` compares their amounts.
 """
 
 from collections.abc import Iterator, Mapping
@@ -77,6 +80,7 @@ class LastTurn(Stored, frozen=True):
     unrecorded: Unrecorded | None = None
     opened_us: int | None = None
     """When `engine` had opened the table, if that is known."""
+    step: int | None = None
 
 
 class ReplayStart(NamedTuple):
@@ -113,12 +117,15 @@ def follow_ending(timeline: Timeline) -> LastTurn:
         action = acted.payload.get("action")
         if action is None and decision and by == "decision":
             action = decision["action"]
-        return _remember(timeline, by, action, acted.effective_time, is_confirmed=True)
+        last = _remember(timeline, by, action, acted.effective_time, is_confirmed=True)
+        if by == "player" or last.step is None:  # A guess needs the action that was applied.
+            return last
+    else:
+        action = decision["action"] if decision else None
+        last = _remember(timeline, None, action, None, is_confirmed=False)
 
-    action = decision["action"] if decision else None
-    last = _remember(timeline, None, action, None, is_confirmed=False)
     if link := timeline.replay_of:
-        # Another crash may have interrupted the replay. Keep the action that was lost at first.
+        # Another failure may undo the replay too. Keep the action that was lost at first.
         last = replace(last, engine=None)
         if link.by == "player" and link.ended_at:
             ended_at = from_rfc3339(link.ended_at)
@@ -172,6 +179,7 @@ def _remember(
         ended_at=ended_at,
         unrecorded=unrecorded,
         opened_us=timeline.opened_us,
+        step=_hash_step(timeline),
     )
 
 
@@ -191,22 +199,36 @@ def mark_replay(timeline: Timeline, last: LastTurn | None, *, is_refused: bool =
     """
     if last is None:
         return timeline
-    # Within one opening, only a table's loop repeats a turn, whose action it has failed to save.
-    has_same_opening = _has_same_opening(timeline, last)
-    may_be_unsaved = last.opened_us and last.ended_at and not is_refused
     is_same_hand = last.hand == digest64(timeline.hand_id)
     is_same_player = last.player == digest64(timeline.player_id)
-    is_later = is_same_hand and is_same_player and timeline.started_at > last.started_at
-    if not is_later or (has_same_opening and not may_be_unsaved):
+    if not (is_same_hand and is_same_player and timeline.started_at > last.started_at):
         return timeline
+    step = _hash_step(timeline)
+    if step is None or last.step is None:
+        return _guess_replay(timeline, last, is_refused=is_refused)
+    return replace(timeline, replay_of=_link_to(last)) if step == last.step else timeline
 
-    link = audit.EarlierTurn(
+
+def _link_to(last: LastTurn, *, may_be_undo: bool = False) -> audit.EarlierTurn:
+    return audit.EarlierTurn(
         turn_id=last.turn_id,
         started_at=to_rfc3339(last.started_at),
         by=last.by,
         action=last.action,
         ended_at=optional_time(last.ended_at),
+        may_be_undo=may_be_undo,
     )
+
+
+def _guess_replay(timeline: Timeline, last: LastTurn, *, is_refused: bool) -> Timeline:
+    """Do the work of `mark_replay` for two turns of one hand and player, without their steps."""
+    # Within one opening, only a table's loop repeats a turn, whose action it has failed to save.
+    has_same_opening = _has_same_opening(timeline, last)
+    may_be_unsaved = last.opened_us and last.ended_at and not is_refused
+    if has_same_opening and not may_be_unsaved:
+        return timeline
+
+    link = _link_to(last, may_be_undo=not _shows_restart(timeline, last))
     if last.is_final and not (is_refused or has_same_opening):
         return replace(timeline, replay_of=link)
     start = timeline.start_fields
@@ -230,9 +252,14 @@ def _may_have_checked(timeline: Timeline, last: LastTurn) -> bool:
 
 def _has_same_opening(timeline: Timeline, last: LastTurn) -> bool:
     """Return whether one engine has run the table without a break since the seat's last turn."""
+    return last.engine is not None and not _shows_restart(timeline, last)
+
+
+def _shows_restart(timeline: Timeline, last: LastTurn) -> bool:
+    """Return whether the table is known to have been opened again since the seat's last turn."""
     if last.opened_us and timeline.opened_us and last.opened_us != timeline.opened_us:
-        return False
-    return last.engine == _find_engine(timeline)
+        return True
+    return last.engine not in (None, _find_engine(timeline))
 
 
 def rebuild_record(last: LastTurn | None, later: Timeline) -> Iterator[Timeline]:
@@ -294,6 +321,11 @@ def _find_ending(timeline: Timeline) -> tuple[Mapping[str, Any] | None, EventEnt
 def _find_engine(timeline: Timeline) -> str:
     start = timeline.start
     return start.source if start else "?"
+
+
+def _hash_step(timeline: Timeline) -> int | None:
+    step = timeline.start_fields.get("step")
+    return digest64(step) if step else None
 
 
 def _hash_situation(timeline: Timeline) -> int:

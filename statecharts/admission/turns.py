@@ -101,7 +101,7 @@ def start_hashes(event: Event) -> tuple[int, int]:
     """
     start = event.payload(payloads.TurnStarted)
     fields = non_default_fields(start)
-    for name in ("connected", "if_uncovered", "opened_us", "batch_changes"):
+    for name in ("connected", "if_uncovered", "opened_us", "batch_changes", "step"):
         fields.pop(name, None)
     # Add `kind` separately. It equals its model's default, so `non_default_fields` omits it.
     checksum = checksum32(start.kind, fields)

@@ -142,6 +142,12 @@ class Room:
     """The same for the turns that were started again."""
     lost_clicks: set = field(default_factory=set)
     """The turns that were started again although the player had acted."""
+    differs: dict = field(default_factory=dict)
+    """By turn, whether it ended with another action than the player would have chosen."""
+
+    @property
+    def deprived(self):
+        return {turn_id for turn_id in self.lost_clicks if self.differs[turn_id]}
 
     def send(self, name, data, subject="t1/4"):
         source = f"/engines/{self.engine}"
@@ -174,6 +180,7 @@ class Room:
             if self.undone.get(f"u{number - 1}") == (None, None):
                 self.interrupted.add(turn_id)
             by, action = self.end(turn_id, situation, move)
+            self.differs[turn_id] = by != "player" and (situation["to_call"] or action == "sit_out")
             if move.crash in ("before acting", "before saving"):
                 self.undone[turn_id] = by, action
                 has_lost_click = by == "player" or (has_lost_click and by is None)
@@ -219,9 +226,8 @@ def check_reply(room, turn_id, page):
     assert ("The turn was played again" in reply) == (turn_id in room.undone)
     assert ("your hand was folded" in reply) == ((by, action) == ("decision", "fold"))
     assert ("you checked automatically" in reply) == ((by, action) == ("decision", "check"))
-    is_lost = turn_id in room.lost_clicks and by != "player"
     if turn_id in room.saved:
-        assert ("cost you your action" in reply) == is_lost
+        assert ("cost you your action" in reply) == (turn_id in room.deprived)
     assert not re.search(r"used|charged", reply)  # The ledger may have charged less time bank.
     if turn_id in room.lost_clicks:
         assert "did not act in time" not in " ".join(page["explanation"])
@@ -262,6 +268,6 @@ def test_no_reply_contradicts_the_ledger(moves, stays_open):
     assert (room.lost_clicks | room.interrupted) & timeouts <= lost <= timeouts
     for row in rows:
         if row["fault"]:
-            is_certain = row["turn_id"] in room.lost_clicks
+            is_certain = row["turn_id"] in room.deprived
             assert (row["certainty"] == "certain") == is_certain
             assert ("fault" in pages[row["turn_id"]]["reply"]) == is_certain

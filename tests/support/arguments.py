@@ -120,7 +120,7 @@ def is_valid_payload(event: dict[str, Any]) -> bool:
 
 def _is_valid(event: dict[str, Any]) -> bool:
     # The engine sets these. It would silently replace the backend's values.
-    own = {"shadow", "batch_decision", "batch_changes", "if_uncovered", "opened_us"} & {
+    own = {"shadow", "batch_decision", "batch_changes", "if_uncovered", "opened_us", "step"} & {
         k for k, v in event["data"].items() if v not in (None, "")
     }
     return not own and is_valid_payload(event)

@@ -64,7 +64,7 @@ from tests.support.timelines import (
 RELEASES = sorted({path.stem for path in ARCHIVES.glob("*/*.sql")}, key=Version)
 SAMPLES = Path(__file__).with_name("timelines.jsonl.xz")
 """Timelines of random turns, chosen to differ in their events, endings and judgements."""
-JUDGEMENTS = {"0004": "2d7f3a7548047f64"}
+JUDGEMENTS = {"0004": "2d7f3a7548047f64", "0005": "9caa2de6da4f36c7"}
 """By revision, a digest of the rows of `SAMPLES`. Never change that of a released revision."""
 LIMITS = f"""
 name: {"n" * 64}

@@ -8,6 +8,7 @@ from uuid import uuid4
 import pytest
 
 from seatwarden_client import DiscardTurn, Engine, Outcome, SeatVacated, sync
+from seatwarden_client._publisher import Publisher
 from tests.support.clients import UNREACHABLE, betting_turn
 
 
@@ -36,6 +37,19 @@ def is_legal(action, data):
 def start(engine, step="h1.0", **fields):
     event = betting_turn(turn_id=uuid4().hex, **fields)
     return engine.start_turn(event, step=step, is_legal=is_legal)
+
+
+async def test_start_has_the_step(offline_engine, monkeypatch):
+    sent = []
+    publish = Publisher.publish
+
+    def record(publisher, event, **options):
+        sent.append(event)
+        return publish(publisher, event, **options)
+
+    monkeypatch.setattr(Publisher, "publish", record)
+    start(offline_engine, "h1.7")
+    assert [event.payload()["step"] for event in sent if event.name == "turn.started"] == ["h1.7"]
 
 
 async def test_click_counts_once_and_only_for_its_own_table_player_and_step(engine):

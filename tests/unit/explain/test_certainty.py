@@ -92,7 +92,8 @@ def test_action_that_the_same_engine_has_lost_is_listed(tmp_path, opened_again):
     pages = read(
         tmp_path, play_with_handovers(*(replace(event, source="/engine") for event in events))
     )
-    assert (pages["again"]["loss"], FIRST in pages) == (("lost-action", True), True)
+    is_certain = opened_again == 2  # Otherwise it may have been an undo.
+    assert (pages["again"]["loss"], FIRST in pages) == (("lost-action", is_certain), True)
 
 
 def test_round_of_checks_is_no_fault_if_two_streets_share_a_name(tmp_path):
@@ -247,14 +248,23 @@ def test_hold_is_shown_with_its_start_and_its_own_length():
 
 
 @pytest.mark.parametrize("has_ended_earlier", [False, True])
-def test_reply_mentions_a_late_hold_only_if_the_list_does(tmp_path, has_ended_earlier):
+def test_late_hold_is_listed_but_not_in_the_reply(tmp_path, has_ended_earlier):
     ending = replace(act(30, FIRST, "fold", "engine"), arrives=49)
     events = [CONNECTED, start(0), *LATE_HOLD, *[ending] * has_ended_earlier]
     page = read(tmp_path, play_with_handovers(*sorted(events, key=lambda event: event.arrival)))[
         FIRST
     ]
     assert page["loss"] == (None if has_ended_earlier else ("no-gateway", False))
-    assert ("any player" in page["reply"]) != has_ended_earlier
+    assert "any player" not in page["reply"]
+
+
+def test_reply_omits_a_hold_that_began_after_the_turn_had_ended(tmp_path):
+    ending = replace(act(40, FIRST, "call"), arrives=60)
+    events = [CONNECTED, start(0), beat(2.5, 2.5), beat(20, 22), ending]
+    events = [replace(each, source="/gw") if each.name != "turn.acted" else each for each in events]
+    page = read(tmp_path, play_by_arrival(*events))[FIRST]
+    holds = [entry["start"] for entry in page["record"]["entries"] if entry["kind"] == "hold"]
+    assert [start[11:19] in page["reply"] for start in holds] == [True, False]
 
 
 def test_restart_under_the_same_source_is_an_interruption(tmp_path):

@@ -1,6 +1,7 @@
 """What the answer, the reply, the report and the list of losses state around failures."""
 
 import json
+import re
 from dataclasses import replace
 
 import pytest
@@ -54,7 +55,7 @@ def list_losses(url, *drivers):
 def test_lost_call_is_shown_in_both_turns(tmp_path):
     pages = look_up(tmp_path, *LOST_CALL)
     for page in pages.values():
-        assert "your action (call) at 20:15:05" in page["reply"]
+        assert re.search(r"Your action \(call\) (was recorded )?at 20:15:05", page["reply"])
         assert "A fault on our side cost you your action." in page["reply"]
     assert pages[FIRST]["ending"]["how"] == "played_again"
     assert "did not act in time" not in " ".join(pages["again"]["explanation"])
@@ -63,7 +64,7 @@ def test_lost_call_is_shown_in_both_turns(tmp_path):
 def test_lost_call_survives_a_second_restart(tmp_path):
     third = [cancel(42, "again"), start(80, "third"), act(103.1, "third", "fold", "decision")]
     pages = look_up(tmp_path, *LOST_CALL[:3], *third)
-    assert "your action (call) at 20:15:05" in pages["third"]["reply"]
+    assert "Your action (call) at 20:15:05" in pages["third"]["reply"]
     assert list_losses(tmp_path / "b.db", play_with_handovers(*LOST_CALL[:3], *third)) == [
         ("third", "lost-action")
     ]
@@ -255,7 +256,7 @@ def test_losses_are_listed(archive_url):
     ]
     command = "explain", "--at-fault", "--archive", archive_url, "--since"
     result = invoke(*command, "2026-03-01T20:16:00Z")
-    assert "fold  certain: the engine lost the player's action" in result.stdout
+    assert "fold  certain: the player's action did not stand" in result.stdout
     assert result.stderr.startswith("1 turn of 1 player")
     [line] = invoke(*command, "2026-03-01T20:16:00Z", "--json").stdout.splitlines()
     assert json.loads(line)["fault"] == "lost-action"

@@ -51,6 +51,7 @@ def test_new_field_of_a_nested_model_does_not_change_a_start() -> None:
     [
         ({}, {"kind": "betting", "time_bank_seconds": 0, "street": None}, True),
         ({"connected": True}, {"connected": False}, True),
+        ({}, {"step": "h77.12"}, True),
         ({"turn_seconds": 20}, {"turn_seconds": 20.0}, True),
         ({"kind": "draw"}, {"kind": "bring_in"}, False),
         ({"street": "x"}, {"variant": "x"}, False),

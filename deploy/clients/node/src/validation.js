@@ -42,11 +42,12 @@ const table = { table_id: text(64).regex(/^[^/\p{Cc}]*$/u, 'must not contain "/"
 const seat = { ...table, seat: z.int().min(0).max(10) };
 const own = z.never('the engine sets it: use the option shadow of new Engine');
 const fixed = z.never('the engine sets it');
+const option = z.never('pass it in the options of startTurn');
 const setByEngine = { shadow: own, batch_decision: own, batch_changes: fixed, if_uncovered: fixed, opened_us: fixed };
 const turn = (kind, required, optional) =>
   payload(
     { ...seat, hand_id: id, turn_id: id, player_id: id, turn_seconds: seconds, ...required },
-    { variant: id, street: id, policy: id, connected: flag, stack: amount, ...setByEngine, ...optional },
+    { variant: id, street: id, step: option, policy: id, connected: flag, stack: amount, ...setByEngine, ...optional },
   ).extend({ kind, format: z.enum(['cash', 'tournament']) });
 const isDistinct = (cards) => new Set(cards).size === cards.length;
 

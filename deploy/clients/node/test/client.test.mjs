@@ -148,6 +148,14 @@ test('a turn ends once, with the action, the decision or a fallback', async () =
   assert.ok(sent('turn.started').every(({ data }) => data.batch_decision));
 });
 
+test('the start of a turn has its step, if it has one', async () => {
+  const engine = await startEngine();
+  engine.startTurn(turn({ seat: 1, turn_id: 't1', turn_seconds: 600 }), { step: 'h1.0', isLegal: () => true });
+  engine.startTurn(turn({ seat: 2, turn_id: 't2', turn_seconds: 600 }));
+  await until(() => sent('turn.started').length === 2);
+  assert.deepEqual(sent('turn.started').map(({ data }) => data.step), ['h1.0', undefined]);
+});
+
 test('a player without a session counts as connected only on request', async () => {
   const engine = await startEngine();
   [undefined, null, false, true].forEach((connected, seat) =>
