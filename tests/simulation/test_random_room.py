@@ -3,8 +3,11 @@
 import pytest
 from msgspec.structs import replace
 
-from actors.explain import faults, record
+from actors.explain import faults, record, story
 from actors.shard.gateways import GatewayMonitor
+from actors.timeline import replays
+from seatwarden_client import _mass_loss
+from statecharts.model import impairment
 from tests.simulation.random_room.history import Incident
 from tests.simulation.random_room.verdicts import check_room
 
@@ -37,12 +40,35 @@ def count_an_earlier_stop_in_the_hold(monkeypatch):
     monkeypatch.setattr(record.Timeline, "facts", property(read_facts))
 
 
+def end_holds_after_one_stop(monkeypatch):
+    monkeypatch.setattr(impairment, "MAX_HOLD_STOPS", 1)
+
+
+def list_every_timeout(monkeypatch):
+    def find_faults(*arguments):
+        return [*faults.find_faults(*arguments), faults.Fault(faults.FALLBACK)]
+
+    monkeypatch.setattr(story, "find_faults", find_faults)
+
+
+def ignore_mass_losses(monkeypatch):
+    monkeypatch.setattr(_mass_loss, "MIN_PLAYERS", 1000)
+
+
+def ignore_steps(monkeypatch):
+    monkeypatch.setattr(replays, "_hash_step", lambda _: None)
+
+
 @pytest.mark.parametrize(
     ("plant", "incident", "problem"),
     [
         (call_every_fault_certain, Incident.DEPLOYS, "unharmed"),
         (let_a_visitor_end_the_hold, Incident.PROXY_FAILURE_WITH_VISITOR, "not on the list"),
         (count_an_earlier_stop_in_the_hold, Incident.BROKEN_LINK, ": 'We had no contact"),
+        (end_holds_after_one_stop, Incident.PROXY_FAILURE_WITH_VISITOR, "folded because"),
+        (list_every_timeout, Incident.NONE, "nothing has failed"),
+        (ignore_mass_losses, Incident.ONE_PROXY_FAILURE, "not on the list"),
+        (ignore_steps, Incident.FAILING_LOOP, "is not certain"),
     ],
 )
 def test_room_notices_a_planted_fault(monkeypatch, plant, incident, problem):

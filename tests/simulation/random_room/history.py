@@ -17,6 +17,8 @@ RETURN_SECONDS = 3
 """The longest that an app needs to connect again once its network is back."""
 REACTION_SECONDS = 1.5
 """How long a player needs to click after their app has connected."""
+PING_SECONDS = 1.4
+"""How much earlier than a player's loss their last answer to a ping can be."""
 LINK_DELAY_SECONDS = 0.6
 """The delay on a slow link. It can make a report late, but lets no heartbeat expire."""
 
@@ -36,6 +38,8 @@ class Incident(Enum):
     SERVICE_OUTAGE = auto()
     BROKEN_LINK = auto()
     SLOW_LINK = auto()
+    FAILING_LOOP = auto()
+    UNDOS = auto()
 
 
 class Status(IntEnum):
@@ -121,7 +125,31 @@ class Step:
     turns: list[Turn] = field(default_factory=list)
     clicked_at: float | None = None
     saved: Turn | None = None
-    """The turn whose action stood."""
+    """The turn whose action stood, unless the room's staff have undone it since."""
+    undoes: Step | None = None
+    """The step that the staff have undone, so that the player has the same choice again."""
+    redone_in: Step | None = None
+
+    @property
+    def earlier_turns(self):
+        """The turns of this step, after those of the steps that it undoes."""
+        return [*self.undoes.earlier_turns, *self.turns] if self.undoes else self.turns
+
+    @property
+    def last_turn(self):
+        """The last turn of this step, or of those that redo it."""
+        return self.redone_in.last_turn if self.redone_in else self.turns[-1]
+
+    @property
+    def has_lost_click(self):
+        """Whether an engine took the player's action, and they got another one in the end."""
+        was_taken = any(turn.by == "player" for turn in self.turns)
+        return was_taken and self.saved is not None and not self.got_choice
+
+    @property
+    def got_choice(self):
+        """Whether the player clicked, and got that action, if only as the automatic one."""
+        return bool(self.clicked_at and self.saved and self.saved.action == self.choice)
 
     @property
     def start(self):
@@ -177,6 +205,8 @@ class History:
     incident: Incident
     opened_at: float
     """The Unix time at which the room opened."""
+    sends_steps: bool
+    """Whether the service learns each turn's step."""
     players: list[Player] = field(default_factory=list)
     steps: list[Step] = field(default_factory=list)
     disruptions: list[Span] = field(default_factory=list)
@@ -185,7 +215,20 @@ class History:
     """When no engine ran."""
     outages: list[Span] = field(default_factory=list)
     """When no worker ran."""
-    most_on_a_gateway: int = 0
-    """The most players who were online at one gateway when the last disruption began."""
+    proxy_failure: Span | None = None
+    most_behind_proxy: int = 0
+    """The most players who were online at one gateway when its proxy failed."""
     records: list[dict] = field(default_factory=list)
     """The audit stream. It is no part of the ground truth."""
+
+    @property
+    def silences(self):
+        """The periods without any player, each until the service can know that it has ended."""
+        spans = [span for player in self.players for span in player.in_contact]
+        silences = []
+        for end in {span.end for span in spans}:
+            if not any(span.start < end < span.end for span in spans):
+                later = [span.start for span in spans if span.start >= end]
+                known_at = min(later, default=math.inf) + PING_SECONDS + LINK_DELAY_SECONDS
+                silences.append(Span(end, known_at))
+        return silences

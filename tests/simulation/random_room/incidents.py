@@ -13,7 +13,7 @@ from contextlib import (
 from functools import partial
 
 from seatwarden_client._virtual import serve
-from tests.simulation.random_room.history import LINK_DELAY_SECONDS, Incident, track
+from tests.simulation.random_room.history import LINK_DELAY_SECONDS, Incident, Span, track
 from tests.simulation.random_room.room import SAVE_SECONDS, Room
 
 
@@ -38,11 +38,21 @@ def play(seed):
 @contextmanager
 def disruption(room):
     history = room.history
-    online = [sum(app.is_online for app in room.find_apps(each)) for each in room.gateways]
-    history.most_on_a_gateway = max(online)
     track(history.disruptions, room.now, is_on=True)
     yield
     track(history.disruptions, room.now, is_on=False)
+
+
+@contextmanager
+def failed_proxy(room, gateways):
+    history = room.history
+    online = [sum(app.is_online for app in room.find_apps(each)) for each in gateways]
+    history.most_behind_proxy = max(online)
+    history.proxy_failure = Span(room.now)
+    room.blocked.update(gateways)
+    yield
+    room.blocked.clear()
+    history.proxy_failure.end = room.now
 
 
 @asynccontextmanager
@@ -66,6 +76,13 @@ async def night(room):
     await asyncio.sleep(150)
     if room.rng.random() < 0.5:
         await deploy_gateways(room)
+
+
+async def undos(room):
+    """Let the staff undo some actions, which is no failure."""
+    room.has_undos = True
+    await asyncio.sleep(150)
+    room.has_undos = False
 
 
 async def deploys(room):
@@ -134,29 +151,26 @@ async def gateway_crash(room):
 
 async def proxy_failure(room):
     async with failure(room) as seconds:
-        room.blocked.update(room.gateways)
-        await asyncio.sleep(seconds)
-        room.blocked.clear()
+        with failed_proxy(room, room.gateways):
+            await asyncio.sleep(seconds)
 
 
 async def proxy_failure_with_visitor(room):
     """Let one player get through the failed proxy for a moment."""
     async with failure(room):
-        room.blocked.update(room.gateways)
-        await asyncio.sleep(25)
-        room.visitor = room.rng.choice(list(room.apps.values()))
-        await asyncio.sleep(4)
-        room.visitor = None
-        await asyncio.sleep(60)
-        room.blocked.clear()
+        with failed_proxy(room, room.gateways):
+            await asyncio.sleep(25)
+            room.visitor = room.rng.choice(list(room.apps.values()))
+            await asyncio.sleep(4)
+            room.visitor = None
+            await asyncio.sleep(60)
 
 
 async def one_proxy_failure(room):
     """Give each gateway a proxy of its own, of which one fails."""
     async with failure(room) as seconds:
-        room.blocked.add(room.rng.choice(room.gateways))
-        await asyncio.sleep(seconds)
-        room.blocked.clear()
+        with failed_proxy(room, [room.rng.choice(room.gateways)]):
+            await asyncio.sleep(seconds)
 
 
 async def engine_crash(room):
@@ -168,6 +182,14 @@ async def engine_crash(room):
         await room.service.crash(room.take_engine())
         await asyncio.sleep(seconds)
         await room.start_engine()
+
+
+async def failing_loop(room):
+    """Let the engine's saves fail. It plays each such turn again."""
+    async with failure(room) as seconds:
+        room.fails_saves = True
+        await asyncio.sleep(seconds)
+        room.fails_saves = False
 
 
 async def engine_loss(room):

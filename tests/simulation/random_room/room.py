@@ -3,7 +3,7 @@
 import asyncio
 import itertools
 import math
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from random import Random
 
 from actors.broker.topology import AUDIT
@@ -30,6 +30,7 @@ STEPS_PER_HAND = 2 * len(STREETS)
 SAVE_SECONDS = 0.05
 SOCKET_TIMEOUT_SECONDS = 20
 """After how long an app gives up a silent socket."""
+LOST_SAVES = (Incident.ENGINE_CRASH, Incident.FAILING_LOOP)
 HABITS = {
     Status.SILENT: (400, (2, 4, 8, 15, 30, 60)),
     Status.CLOSED: (900, (10, 30, 90, math.inf)),
@@ -68,6 +69,18 @@ def draw_players(rng, incident, *, is_large):
             status = rng.choice([Status.CLOSED, Status.LEFT])
             player.absences.append(Absence(rng.uniform(earliest, latest), math.inf, status))
     return players
+
+
+def omit_steps(engine):
+    """Keep an engine's steps from the service, as an engine that has its own clicks does."""
+    publish = engine._publisher.publish
+
+    def publish_without_step(event, **options):
+        if isinstance(event, BettingTurn):
+            event = event.validated(step=None)
+        return publish(event, **options)
+
+    engine._publisher.publish = publish_without_step
 
 
 @dataclass
@@ -188,11 +201,11 @@ class Room:
         self._opened_at = self._loop.time()
         players = draw_players(rng, incident, is_large=is_large)
         opened_at = service._service.clock.utc_now().timestamp()
-        self.history = History(seed, incident, opened_at, players)
+        self.history = History(seed, incident, opened_at, rng.random() < 0.6, players)
 
         self._gateway_count = 3 if is_large else 1
         self._is_cash = incident is Incident.NIGHT or rng.random() < 0.7
-        self._repeats_clicks = incident is not Incident.ENGINE_CRASH or rng.random() < 0.5
+        self._repeats_clicks = incident not in LOST_SAVES or rng.random() < 0.5
         self.closing_reason = rng.choice(["closed", None, None])
         """What the gateways report when a player closes the app."""
         self.proxy_resets = rng.random() < 0.5
@@ -210,6 +223,8 @@ class Room:
         """The gateways that have lost the broker."""
         self.acted = asyncio.Event()
         """Set when an engine has taken a player's action, and has yet to save it."""
+        self.fails_saves = False
+        self.has_undos = False
         self._clients = []
         self._clicks = []
         self._is_dealing = True
@@ -265,10 +280,15 @@ class Room:
         engine = Engine(self.service.amqp_url)
         self._clients.append(engine)
         await engine.start()
+        if not self.history.sends_steps:
+            omit_steps(engine)
         self.engine = engine
         track(self.history.restarts, self.now, is_on=False)
         for name in self.tables:
             engine.run_table(name, lambda name, stop: self._play(engine, self.tables[name], stop))
+        self._repeat_clicks()
+
+    def _repeat_clicks(self):
         for gateway, step in self._clicks:
             if self._repeats_clicks and gateway in self.gateways:
                 self._deliver(step)
@@ -373,7 +393,14 @@ class Room:
         await asyncio.sleep(SAVE_SECONDS)
 
         self.acted.clear()
+        if self.fails_saves:  # The loop continues from the saved game, without opening the table.
+            await asyncio.sleep(self.rng.uniform(1, 5))
+            self._repeat_clicks()
+            return
         step.saved = turn
+        if self.has_undos and self.rng.random() < 0.3:
+            self._undo(table, step)
+            return
         table.step = None
         table.steps += 1
         table.order.pop(0)
@@ -382,3 +409,10 @@ class Room:
         app = self.apps[player]
         app.is_sitting_out = step.is_cash and outcome.by != "player" and not app.is_online
         await asyncio.sleep(0.5)
+
+    def _undo(self, table, step):
+        thinking_seconds = self.rng.choice([2, math.inf])
+        again = replace(step, name=f"{step.name}r", thinking_seconds=thinking_seconds, undoes=step)
+        table.step = replace(again, turns=[], clicked_at=None, saved=None)
+        step.redone_in = table.step
+        self.history.steps.append(table.step)

@@ -3,17 +3,15 @@
 A sentence that has no check here counts as untrue, so that a new one cannot go unchecked.
 """
 
-import math
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 
 from tests.simulation.random_room.history import (
-    LINK_DELAY_SECONDS,
+    PING_SECONDS,
     POLL_SECONDS,
     TURN_SECONDS,
     History,
-    Span,
     Step,
     Turn,
     overlaps,
@@ -21,8 +19,6 @@ from tests.simulation.random_room.history import (
 
 ROUNDING = 1.1
 """A reply drops the fraction of a time's second."""
-PING_SECONDS = 1.4
-"""How much earlier than a player's loss their last answer to a ping can be."""
 NOTICE_SECONDS = 3
 """How long a gateway needs to notice that a socket has died."""
 RETURN_STOP_SECONDS = 15
@@ -128,10 +124,9 @@ class Truth:
     def was_not_applied(self):
         return self.turn.end is None
 
-    @checks("The game applied your action ACTION at TIME(?:, but this turn did (not) stand)?")
-    def was_played(self, action, time, denial):
-        stands = self.step.saved is self.turn
-        return ended_as(self.turn, "player", action, time) and stands == (denial is None)
+    @checks("The game applied your action ACTION at TIME")
+    def was_played(self, action, time):
+        return ended_as(self.turn, "player", action, time) and self.step.saved is self.turn
 
     @checks("The game acted for you ACTION at TIME")
     def fell_back(self, action, time):
@@ -144,30 +139,42 @@ class Truth:
     # -- Restarts
 
     @checks("The game was restarted on our side(?:, and cancelled this turn)?")
-    @checks("An automatic action was recorded for this turn, but it did not stand")
+    @checks("The game cancelled this turn")
     def was_abandoned(self):
         is_interrupted = overlaps(self.history.restarts, self.turn.start, self._end + 1)
         return is_interrupted and self.step.saved is not self.turn
 
+    @checks("An automatic action was recorded for this turn, but it did not stand")
+    def was_decided_in_vain(self):
+        return self.turn.by != "player" and self.turn is not self.step.last_turn
+
+    @checks("Your action ACTION was recorded at TIME, but did not stand")
+    def was_played_in_vain(self, action, time):
+        return ended_as(self.turn, "player", action, time) and self.turn is not self.step.last_turn
+
     @checks("It was played again in place of an earlier turn, which did not stand")
     def is_repeat(self):
-        return self.turn is not self.step.turns[0]
+        return self.turn is not self.step.earlier_turns[0]
 
-    @checks("Earlier, the game applied your action ACTION at TIME")
+    @checks("Your action ACTION at TIME therefore did not count")
     def was_played_before(self, action, time):
-        return ended_as(self.step.turns[0], "player", action, time)
+        earlier = [turn for turn in self.step.earlier_turns if turn.start < self.turn.start]
+        return any(ended_as(turn, "player", action, time) for turn in earlier)
 
     @checks("The turn was played again from TIME, and the game applied your action ACTION at TIME")
     def was_played_again(self, start, action, time):
-        last = self.step.turns[-1]
-        return is_at(start, last.start) and ended_as(last, "player", action, time)
+        return self._was_repeated(start, "player", action, time)
 
     @checks(
         "The turn was played again from TIME, and the automatic action ACTION was taken at TIME.*"
     )
     def was_decided_again(self, start, action, time):
-        last = self.step.turns[-1]
-        return is_at(start, last.start) and ended_as(last, "decision", action, time)
+        return self._was_repeated(start, "decision", action, time)
+
+    def _was_repeated(self, start, by, action, time):
+        # With steps, the turn after an undo is a new one.
+        last = self.step.turns[-1] if self.history.sends_steps else self.step.last_turn
+        return is_at(start, last.start) and ended_as(last, by, action, time)
 
     # -- The player's connection
 
@@ -222,33 +229,25 @@ class Truth:
         is_in_turn = time is None or self.turn.start - ROUNDING <= time <= self._end - seconds + 0.1
         return is_in_turn and seconds <= RETURN_STOP_SECONDS
 
-    @checks("We had no contact with any player at TIME")
-    def had_no_contact(self, time):
-        return any(span.start <= time + ROUNDING and time <= span.end for span in self._silences)
+    def _had_no_contact(self, time):
+        """Return whether nobody was in contact at a time, and that can have stopped this turn."""
+        return time <= self._end and any(
+            span.start <= time + ROUNDING
+            and time <= span.end
+            and self.turn.start <= span.end + RETURN_STOP_SECONDS
+            for span in self.history.silences
+        )
 
     @checks("We had no contact with any player at TIME(?: and at TIME)*, so .* for SECONDS")
     def was_held(self, first, last, seconds):
         since = max(first, self.turn.start)
         stops = [
             min(span.end + RETURN_STOP_SECONDS, self._end) - max(span.start, since)
-            for span in self._silences
+            for span in self.history.silences
         ]
         longest = sum(stop + ROUNDING for stop in stops if stop > 0)
-        return (
-            self.had_no_contact(first) and self.had_no_contact(last or first) and seconds <= longest
-        )
-
-    @property
-    def _silences(self):
-        """The periods without any player, each until the service can know that it has ended."""
-        spans = [span for player in self.history.players for span in player.in_contact]
-        silences = []
-        for end in {span.end for span in spans}:
-            if not any(span.start < end < span.end for span in spans):
-                later = [span.start for span in spans if span.start >= end]
-                known_at = min(later, default=math.inf) + PING_SECONDS + LINK_DELAY_SECONDS
-                silences.append(Span(end, known_at))
-        return silences
+        is_true = self._had_no_contact(first) and self._had_no_contact(last or first)
+        return is_true and seconds <= longest
 
     @checks("Because of a disruption on our side, you got all the time that our rules allow.*")
     def was_disrupted(self):
@@ -261,7 +260,7 @@ class Truth:
 
     @checks("A fault on our side cost you your action")
     def lost_action(self):
-        return self.step.clicked_at is not None and not self.step.is_played
+        return self.step.clicked_at is not None and not self.step.got_choice
 
     @checks("A fault on our side cost you time")
     def lost_time(self):

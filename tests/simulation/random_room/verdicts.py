@@ -1,5 +1,6 @@
 """Compare the refund list and the replies of a random room with what really happened."""
 
+import math
 import shutil
 from collections.abc import Iterator
 from functools import cache
@@ -10,15 +11,15 @@ from actors.archive import chain, queries, stories
 from actors.archive.database import Archive
 from actors.explain.reply import write_reply
 from tests.simulation.random_room import incidents, statements
-from tests.simulation.random_room.history import Incident
+from tests.simulation.random_room.history import Incident, overlaps
 from tests.support.archiver import new_archive
 from tests.support.stories import to_record
 
-PROXY_FAILURES = (
-    Incident.PROXY_FAILURE,
-    Incident.PROXY_FAILURE_WITH_VISITOR,
-    Incident.ONE_PROXY_FAILURE,
-)
+ORDINARY_DAYS = (Incident.NONE, Incident.NIGHT, Incident.UNDOS)
+MASS_LOSS = 10
+"""The fewest players whose loss a gateway reports as a failure while other gateways have some."""
+HOLD_SECONDS = statements.NOTICE_SECONDS + 1
+"""How long after a proxy's failure a hold begins: its gateways notice, and send a heartbeat."""
 
 
 def check_room(seed):
@@ -27,7 +28,7 @@ def check_room(seed):
 
 
 def find_problems(history) -> Iterator[str]:
-    """Yield each way in which the list or a reply is wrong about the room."""
+    """Yield each way in which the game, the list or a reply is wrong about the room."""
     recorded, listed = read_archive(history.records)
     for step in history.steps:
         losses = [listed[turn.id] for turn in step.turns if turn.id in listed]
@@ -38,10 +39,17 @@ def find_problems(history) -> Iterator[str]:
         is_certain = any(loss.is_certain for loss in losses)
         if (is_certain or is_admitted) and not is_harmed(step):
             yield f"{step.name}: unharmed, but the fault is certain: {losses} {replies}"
+        if step.has_lost_click and not is_certain and not may_be_undo(history):
+            yield f"{step.name}: the lost {step.choice} is not certain: {losses} {replies}"
+        if losses and is_ordinary(history, step) and not find_reason_to_list(history, step):
+            yield f"{step.name}: listed, although nothing has failed: {losses} {replies}"
 
         # An automatic check keeps the player in the hand.
-        if step.is_victim and step.to_call and not losses and not find_known_limit(history):
-            yield f"{step.name}: the victim is not on the list: {replies}"
+        if step.is_victim and step.to_call and not find_unseen_failure(history):
+            if not losses:
+                yield f"{step.name}: the victim is not on the list: {replies}"
+            if history.proxy_failure and not find_reason_to_fold(history, step):
+                yield f"{step.name}: folded because of a failed proxy: {replies}"
 
         for turn in step.turns:
             for sentence in statements.find_untrue(replies.get(turn.id) or "", history, step, turn):
@@ -50,19 +58,55 @@ def find_problems(history) -> Iterator[str]:
 
 def is_harmed(step):
     """Return whether the player lost a click, a chance to act, or some of the published time."""
-    if step.is_played:
+    if step.got_choice:
         return False
     last = step.turns[-1]
     is_short = last.end is not None and last.end - last.start < max(step.published_seconds) - 0.3
     return step.is_victim or step.clicked_at is not None or is_short
 
 
-def find_known_limit(history):
-    """Name the limit in `deploy/docs/failures.md` by which the list can miss a room's victims."""
-    if history.incident is Incident.ONE_PROXY_FAILURE and len(history.players) > 10:
+def may_be_undo(history):
+    """Return whether the service has no means to tell the room's lost actions from undone ones."""
+    return history.incident is Incident.FAILING_LOOP and not history.sends_steps
+
+
+def is_ordinary(history, step):
+    """Return whether the operator had neither failed nor deployed by the end of a step."""
+    end = step.turns[-1].end or math.inf
+    return history.incident in ORDINARY_DAYS and not overlaps(history.disruptions, 0, end + 9)
+
+
+# -- The known limits, in the words of `deploy/docs/failures.md` and `explain.md`
+
+
+def find_unseen_failure(history):
+    """Name the limit by which a room's victims can be both folded and missing from the list."""
+    if history.proxy_failure is None:
+        return None
+    if has_other_gateways(history) and history.most_behind_proxy < MASS_LOSS:
         return "Only some players cannot connect"
-    if history.incident in PROXY_FAILURES and history.most_on_a_gateway < 2:
+    if history.most_behind_proxy < 2:
         return "A proxy fails while no gateway has more than one player"
+    return None
+
+
+def has_other_gateways(history):
+    return history.incident is Incident.ONE_PROXY_FAILURE and len(history.players) > MASS_LOSS
+
+
+def find_reason_to_fold(history, step):
+    """Name the limit by which a proxy's failure can fold a player, who must then be listed."""
+    if step.saved.end < history.proxy_failure.start + HOLD_SECONDS:
+        return "A player's time runs out before seatwarden has noticed the failure"
+    return None
+
+
+def find_reason_to_list(history, step):
+    """Name the limit by which a turn can be on the list although nothing has failed."""
+    if overlaps(history.silences, step.start - statements.RETURN_STOP_SECONDS, step.saved.end):
+        return "The last two players leave together"
+    if step.undoes and not history.sends_steps:
+        return "Without steps, an undo looks like a lost action"
     return None
 
 
