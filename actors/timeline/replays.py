@@ -118,7 +118,8 @@ def follow_ending(timeline: Timeline) -> LastTurn:
         if action is None and decision and by == "decision":
             action = decision["action"]
         last = _remember(timeline, by, action, acted.effective_time, is_confirmed=True)
-        if by == "player" or last.step is None:  # A guess needs the action that was applied.
+        # Without a step, the guess about the next turn must see an automatic check.
+        if by == "player" or not (last.step or last.is_final):
             return last
     else:
         action = decision["action"] if decision else None

@@ -222,6 +222,11 @@ class History:
     """The audit stream. It is no part of the ground truth."""
 
     @property
+    def hides_repeats(self):
+        """Whether turns are played again, with neither a step nor a restart to show that."""
+        return self.incident is Incident.FAILING_LOOP and not self.sends_steps
+
+    @property
     def silences(self):
         """The periods without any player, each until the service can know that it has ended."""
         spans = [span for player in self.players for span in player.in_contact]

@@ -111,10 +111,10 @@ class Truth:
 
     @checks(r".*(?:time ran out|all the time)?.*(folded|checked) ?(?:automatically)?")
     def was_decided(self, verb):
-        return self.step.saved is self.turn and (self.turn.by, f"{self.turn.action}ed") == (
-            "decision",
-            verb,
-        )
+        # By `explain.md`, only a step shows that a check was repeated without a restart.
+        is_unseen = verb == "checked" and self.history.hides_repeats
+        stands = self.step.saved is self.turn or is_unseen
+        return stands and (self.turn.by, f"{self.turn.action}ed") == ("decision", verb)
 
     @checks("Your time ran out|You were facing a bet when your time ran out")
     def timed_out(self):

@@ -39,7 +39,7 @@ def find_problems(history) -> Iterator[str]:
         is_certain = any(loss.is_certain for loss in losses)
         if (is_certain or is_admitted) and not is_harmed(step):
             yield f"{step.name}: unharmed, but the fault is certain: {losses} {replies}"
-        if step.has_lost_click and not is_certain and not may_be_undo(history):
+        if step.has_lost_click and not is_certain and not history.hides_repeats:
             yield f"{step.name}: the lost {step.choice} is not certain: {losses} {replies}"
         if losses and is_ordinary(history, step) and not find_reason_to_list(history, step):
             yield f"{step.name}: listed, although nothing has failed: {losses} {replies}"
@@ -63,11 +63,6 @@ def is_harmed(step):
     last = step.turns[-1]
     is_short = last.end is not None and last.end - last.start < max(step.published_seconds) - 0.3
     return step.is_victim or step.clicked_at is not None or is_short
-
-
-def may_be_undo(history):
-    """Return whether the service has no means to tell the room's lost actions from undone ones."""
-    return history.incident is Incident.FAILING_LOOP and not history.sends_steps
 
 
 def is_ordinary(history, step):
@@ -96,15 +91,21 @@ def has_other_gateways(history):
 
 def find_reason_to_fold(history, step):
     """Name the limit by which a proxy's failure can fold a player, who must then be listed."""
-    if step.saved.end < history.proxy_failure.start + HOLD_SECONDS:
+    failure = history.proxy_failure
+    end = step.saved.end
+    if end < failure.start + HOLD_SECONDS:
         return "A player's time runs out before seatwarden has noticed the failure"
+    has_waited = end > failure.end + statements.RETURN_STOP_SECONDS
+    if has_waited and not step.player.is_up_throughout(failure.end, end):
+        return "The turn waited for the repair, but the player's own network had failed by then"
     return None
 
 
 def find_reason_to_list(history, step):
     """Name the limit by which a turn can be on the list although nothing has failed."""
-    if overlaps(history.silences, step.start - statements.RETURN_STOP_SECONDS, step.saved.end):
-        return "The last two players leave together"
+    since = step.start - statements.RETURN_STOP_SECONDS
+    if overlaps(history.silences, since, step.saved.end + HOLD_SECONDS):
+        return "The last players leave, after two of them were lost together"
     if step.undoes and not history.sends_steps:
         return "Without steps, an undo looks like a lost action"
     return None

@@ -101,6 +101,12 @@ def test_call_stays_lost_through_a_second_failure(tmp_path, second):
     assert ADMISSION in pages["third"]["reply"]
 
 
+def test_call_stays_on_the_list_through_a_second_failure_without_steps(tmp_path):
+    events = [start(0, opened_us=1), act(5, FIRST, "call"), start(20, "again", opened_us=1)]
+    events += [act(43.1, "again", "fold", "decision"), start(50, "third", opened_us=1)]
+    assert "Your action (call)" in play(tmp_path, *events)["third"]["reply"]
+
+
 def test_reply_claims_no_restart_that_the_record_lacks(tmp_path):
     pages = play(tmp_path, start(0, step="h.3"), cancel(5), start(20, "again", step="h.3"))
     assert pages[FIRST]["ending"]["how"] == "played_again"
