@@ -16,7 +16,7 @@ INSTALL := .venv/bin/uv pip install --quiet --python .venv
 COMPILE := .venv/bin/uv pip compile --quiet --universal --python-version 3.15 --generate-hashes \
 	--no-emit-index-url --custom-compile-command "make lock"
 
-.PHONY: help demo dev reference test extended properties explore test-all clients deployment alerts browser chaos sim fuzz bench lint audit lock readme diagrams schemas clean
+.PHONY: help demo dev reference test extended properties explore test-all all-main all-chaos all-old-broker all-old-chaos clients deployment alerts browser chaos sim fuzz bench lint audit lock readme diagrams schemas clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-11s %s\n", $$1, $$2 }' Makefile
@@ -56,9 +56,18 @@ explore: .venv/ready ## Run the property tests on new examples (EXAMPLES=n each)
 # RabbitMQ 3.10 repeats only what depends on the broker's version, in the short form.
 test-all: .venv/bench/ready ## Run every test on RabbitMQ 4.2, and the broker tests on 3.10
 	@tests/setup.sh rabbitmq-4.2 rabbitmq-3.10 postgresql browser node namespaces nginx tools
+	@$(MAKE) --no-print-directory --keep-going all-main all-chaos all-old-broker all-old-chaos
+
+all-main:
 	SEATWARDEN_TEST_RABBITMQ=4.2 SEATWARDEN_TEST_LONG=1 $(PYTEST) --ignore tests/system/chaos
+
+all-chaos:
 	SEATWARDEN_TEST_RABBITMQ=4.2 SEATWARDEN_TEST_LONG=1 $(PYTEST) tests/system/chaos
+
+all-old-broker:
 	SEATWARDEN_TEST_RABBITMQ=3.10 $(PYTEST) -m broker tests/integration tests/system/deployment
+
+all-old-chaos:
 	SEATWARDEN_TEST_RABBITMQ=3.10 $(PYTEST) tests/system/chaos \
 		-k "not (test_archiver or test_host_loss or 2000)"
 
@@ -82,8 +91,9 @@ chaos: .venv/ready ## Kill, freeze and disconnect real workers and brokers
 	@tests/setup.sh rabbitmq postgresql node namespaces
 	$(PYTEST) tests/system/chaos $(ARGS)
 
-sim: .venv/ready ## Run the crash simulation and the random room with many seeds (SEEDS=n, FROM=n)
-	.venv/bin/python -m tests.simulation --seeds $(or $(SEEDS),6000) --from $(or $(FROM),100000)
+sim: .venv/ready ## Run the crash simulation and the random room with many seeds (SEEDS=n, ROOMS=n, FROM=n)
+	.venv/bin/python -m tests.simulation --seeds $(or $(SEEDS),6000) --from $(or $(FROM),100000) \
+		$(if $(ROOMS),--rooms $(ROOMS))
 
 fuzz: .venv/ready ## Fuzz the decoder and the worker loop (MINUTES=n each)
 	.venv/bin/python -m tests.property.fuzz decoder --minutes $(or $(MINUTES),10)

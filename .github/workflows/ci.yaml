@@ -22,7 +22,7 @@ jobs:
       # Tests wait for killed servers to disappear, so process 1 must reap them.
       options: --init --shm-size 1g
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       # For RabbitMQ 4.2 and Node.js, which are newer than Debian's.

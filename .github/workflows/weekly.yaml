@@ -21,11 +21,12 @@ jobs:
       # Without privileges, the tests that cut a host's network or power would be skipped.
       options: --init --shm-size 1g --privileged
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
-      - run: make ${{ matrix.target }}
+      # Only sim reads FROM, which gives each run 10,000 seeds of its own.
+      - run: make ${{ matrix.target }} FROM=$((100000 + 10000 * GITHUB_RUN_NUMBER))

@@ -1,6 +1,7 @@
 """Run the crash simulation and the random room for a range of seeds, or reproduce one seed."""
 
 import argparse
+import math
 import sys
 import time
 from collections import Counter
@@ -15,14 +16,15 @@ def main() -> int:
     """Run the simulation and return 1 if any seed fails."""
     parser = argparse.ArgumentParser(prog="python -m tests.simulation", description=__doc__)
     parser.add_argument("--seeds", type=int, default=10_000, help="number of seeds to run")
-    parser.add_argument("--rooms", type=int, default=1000, help="number of random rooms to run")
+    parser.add_argument("--rooms", type=int, help="number of random rooms (default: seeds / 6)")
     parser.add_argument("--from", type=int, default=0, dest="first", help="first seed")
     parser.add_argument("--seed", type=int, help="run only this seed")
     parser.add_argument("--verbose", action="store_true", help="with --seed: print the full log")
     args = parser.parse_args()
     if args.seed is not None:
         return _run_seed(args.seed, verbose=args.verbose)
-    rooms_failed = _run_rooms(range(args.first, args.first + args.rooms))
+    rooms = math.ceil(args.seeds / 6) if args.rooms is None else args.rooms
+    rooms_failed = _run_rooms(range(args.first, args.first + rooms))
     return _run_seeds(range(args.first, args.first + args.seeds)) or rooms_failed
 
 
@@ -34,7 +36,7 @@ def _run_rooms(seeds: range) -> int:
                 _print(f"room {seed} FAILED: {problem}")
             if problems:
                 failed.append(seed)
-                _print(f"  reproduce with: --seeds 0 --rooms 1 --from {seed}")
+                _print(f"  reproduce with: make sim SEEDS=0 ROOMS=1 FROM={seed}")
     _print(f"{len(seeds)} rooms, failed: {failed or 'none'}")
     return bool(failed)
 
