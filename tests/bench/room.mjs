@@ -39,7 +39,9 @@ function seatPlayer(table_id, seat) {
 async function playTurn(ids, actsAt) {
   const expires = Math.random() < EXPIRING_SHARE;
   const turn_seconds = expires ? 1 : 600;
-  const turn = engine.startTurn({ ...ids, ...AMOUNTS, turn_id: randomUUID(), turn_seconds, format: 'cash' });
+  const turn_id = randomUUID();
+  const event = { ...ids, ...AMOUNTS, turn_id, turn_seconds, format: 'cash' };
+  const turn = engine.startTurn(event, { step: turn_id, isLegal: () => true });
   if (!expires) {
     await sleep(Math.max(0, actsAt - performance.now()));
     turn.act('call');

@@ -21,7 +21,7 @@ async def play(engine: Engine, table_id: str) -> None:
         big_blind=100,
         connected=False,
     )
-    outcome = await engine.start_turn(turn)
+    outcome = await engine.start_turn(turn, step="h1.0", is_legal=lambda *_: True)
     sys.stdout.write(f"{outcome.action} by {outcome.by}\n")
     engine.publish(HandEnded(table_id=table_id, hand_id="h1"))
 
