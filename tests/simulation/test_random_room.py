@@ -51,10 +51,6 @@ def list_every_timeout(monkeypatch):
     monkeypatch.setattr(story, "find_faults", find_faults)
 
 
-def ignore_mass_losses(monkeypatch):
-    monkeypatch.setattr(_mass_loss, "MIN_PLAYERS", 1000)
-
-
 def ignore_steps(monkeypatch):
     monkeypatch.setattr(replays, "_hash_step", lambda _: None)
 
@@ -67,7 +63,6 @@ def ignore_steps(monkeypatch):
         (count_an_earlier_stop_in_the_hold, Incident.BROKEN_LINK, ": 'We had no contact"),
         (end_holds_after_one_stop, Incident.PROXY_FAILURE_WITH_VISITOR, "folded because"),
         (list_every_timeout, Incident.NONE, "nothing has failed"),
-        (ignore_mass_losses, Incident.ONE_PROXY_FAILURE, "not on the list"),
         (ignore_steps, Incident.FAILING_LOOP, "is not certain"),
     ],
 )
@@ -75,3 +70,10 @@ def test_room_notices_a_planted_fault(monkeypatch, plant, incident, problem):
     plant(monkeypatch)
     seeds = range(list(Incident).index(incident), 20 * len(Incident), len(Incident))
     assert any(problem in found for seed in seeds for found in check_room(seed))
+
+
+def test_room_notices_an_unreported_mass_loss(monkeypatch):
+    """Few rooms have a victim behind one proxy of several, so the search starts at one that has."""
+    monkeypatch.setattr(_mass_loss, "MIN_PLAYERS", 1000)
+    seeds = range(846, 5000, 6 * len(Incident))
+    assert any("not on the list" in found for seed in seeds for found in check_room(seed))

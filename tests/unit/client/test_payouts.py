@@ -98,6 +98,17 @@ async def test_wait_fails_if_the_game_was_stopped(engine, url, style, seconds, r
     assert (caught.value.reason, game.saved) == (reason, ["call"])
 
 
+async def test_wait_fails_after_a_takeover_between_two_hands(engine, url):
+    run = engine.run_table("t1", lambda *_: None)
+    await asyncio.sleep(1)
+    async with Engine(url) as successor:
+        await successor.open_table("t1")
+    await asyncio.sleep(2)
+    with pytest.raises(TableStoppedError) as caught:
+        await run.wait()
+    assert caught.value.reason == "takeover"
+
+
 @each_style
 async def test_wait_succeeds_for_a_game_that_had_ended_before_the_close(engine, style):
     game = Game(engine, style)
