@@ -6,20 +6,26 @@ import os
 import sqlite3
 import sys
 from asyncio.subprocess import PIPE, Process
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack, asynccontextmanager, closing, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 
+import aio_pika
+from aio_pika.abc import AbstractIncomingMessage
 from websockets.asyncio.client import ClientConnection, connect
+from websockets.asyncio.server import broadcast
 from websockets.exceptions import ConnectionClosed
 
+from actors.broker.topology import GATEWAY_EVENTS
 from seatwarden_client import Engine
 from tests.support.clients import PYTHON_EXAMPLES, until
 from tests.support.ports import reserve_port
 from tests.support.rabbitmq.proxy import Proxy
 
 Message = dict[str, Any]
+ROOM = PYTHON_EXAMPLES / "room"
 BROKEN_SAVE = "RuntimeError: the test has broken the save"
 
 
@@ -65,6 +71,33 @@ class Player:
         await self.socket.send(f"{turn['table_id']} {turn['step']} {action}")
 
 
+class App(Player):
+    """A player who reconnects, and repeats their last click on each new socket."""
+
+    def __init__(
+        self, socket: ClientConnection, reconnect: Callable[[], Awaitable[ClientConnection]]
+    ) -> None:
+        self._reconnect = reconnect
+        self._last_click = ""
+        super().__init__(socket)
+
+    async def _read(self) -> None:
+        while True:
+            await super()._read()
+            await asyncio.sleep(0.3)
+            self.socket = await self._reconnect()
+            broadcast([self.socket], self._last_click)
+
+    async def act(self, turn: Message, action: str) -> None:
+        self._last_click = f"{turn['table_id']} {turn['step']} {action}"
+        broadcast([self.socket], self._last_click)
+
+    async def close(self) -> None:
+        self.reading.cancel()
+        await asyncio.wait([self.reading])
+        self.socket.transport.abort()
+
+
 class Room:
     """The room's processes, its database and its log."""
 
@@ -80,6 +113,7 @@ class Room:
         self.engine_port = reserve_port(stack)
         self.link_port = self.engine_port
         self.engine_script: str | Path = "engine.py"
+        self.gateway_script: str | Path = "gateway.py"
         self._errors = stack.enter_context(self.log.open("w"))
         self.url = url
         self._folder = folder
@@ -87,7 +121,13 @@ class Room:
 
     async def run(self, script: str | Path, *arguments: object) -> Process:
         """Start one of the room's programs, and wait for its first line."""
-        command = [sys.executable, "-u", PYTHON_EXAMPLES / "room" / script, *arguments]
+        program = ["node"] if Path(script).suffix == ".mjs" else [sys.executable, "-u"]
+        process = await self.spawn(*program, ROOM / script, *arguments)
+        assert process.stdout
+        assert await asyncio.wait_for(process.stdout.readline(), 120)
+        return process
+
+    async def spawn(self, *command: object) -> Process:
         process = await asyncio.create_subprocess_exec(
             *map(str, command),
             cwd=self._folder,
@@ -97,21 +137,37 @@ class Room:
             stderr=self._errors,
         )
         self._stack.push_async_callback(kill, process)
-        assert process.stdout
-        assert await asyncio.wait_for(process.stdout.readline(), 120)
         return process
 
     async def start_engine(self) -> None:
         self.engine = await self.run(self.engine_script, self.url, self.engine_port)
 
     async def start_gateway(self) -> None:
-        self.gateway = await self.run("gateway.py", self.url, self.port, self.link_port)
+        self.gateway = await self.run(self.gateway_script, self.url, self.port, self.link_port)
 
     async def add_link_proxy(self) -> Proxy:
         """Make the gateway, which must not have started, reach the engine through a proxy."""
         proxy = await self._stack.enter_async_context(Proxy(self.engine_port))
         self.link_port = proxy.port
         return proxy
+
+    async def record_reasons(self, player_id: str) -> list[str | None]:
+        """Return a list that gets the reason of each disconnect that is reported for a player."""
+
+        async def record(message: AbstractIncomingMessage) -> None:
+            body = json.loads(message.body)
+            for event in body if isinstance(body, list) else [body]:
+                is_disconnect = "player.disconnected" in event["type"]
+                if is_disconnect and event["data"]["player_id"] == player_id:
+                    reasons.append(event["data"].get("reason"))
+
+        reasons: list[str | None] = []
+        connection = await self._stack.enter_async_context(await aio_pika.connect(self.url))
+        channel = await connection.channel()
+        queue = await channel.declare_queue(exclusive=True)
+        await queue.bind(GATEWAY_EVENTS, "#")
+        await queue.consume(record, no_ack=True)
+        return reasons
 
     async def fail_saves(self) -> None:
         """Make the saves of `failing_engine.py` raise, until that has happened three times."""
@@ -127,11 +183,19 @@ class Room:
     async def start(self) -> None:
         await asyncio.gather(self.start_engine(), self.start_gateway())
 
-    async def connect(self, player_id: str) -> Player:
+    async def _open_socket(self, player_id: str) -> ClientConnection:
         address = f"ws://127.0.0.1:{self.port}/{player_id}"
-        socket = await connect(
+        return await connect(
             address, proxy=None, compression=None, ping_interval=None, open_timeout=None
         )
+
+    async def open_app(self, player_id: str) -> App:
+        app = App(await self._open_socket(player_id), partial(self._open_socket, player_id))
+        self._stack.push_async_callback(app.close)
+        return app
+
+    async def connect(self, player_id: str) -> Player:
+        socket = await self._open_socket(player_id)
         player = Player(socket)
         self._stack.push_async_callback(asyncio.wait, [player.reading])
         self._stack.callback(socket.transport.abort)

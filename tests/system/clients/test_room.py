@@ -3,6 +3,7 @@
 import asyncio
 import json
 import signal
+import sys
 from collections.abc import AsyncIterator
 from contextlib import suppress
 from itertools import batched
@@ -11,7 +12,7 @@ from random import Random
 
 import pytest
 from websockets.asyncio.client import connect
-from websockets.asyncio.server import ServerConnection, serve
+from websockets.asyncio.server import ServerConnection, broadcast, serve
 from websockets.exceptions import ConnectionClosed
 
 from actors.broker.node import wait_until
@@ -20,7 +21,7 @@ from seatwarden_client.testing import Seatwarden
 from tests.support.cli import invoke
 from tests.support.clients import until
 from tests.system.clients.drivers import slow
-from tests.system.clients.room import Room, open_room
+from tests.system.clients.room import ROOM, Room, open_room
 
 pytestmark = pytest.mark.seatwarden(time_scale=1)
 
@@ -33,8 +34,8 @@ async def room(seatwarden: Seatwarden, tmp_path: Path) -> AsyncIterator[Room]:
 
 async def test_deploy_during_a_slow_save_loses_nothing(room: Room) -> None:
     await room.start()
-    ann = await room.connect("ann")
-    bob = await room.connect("bob")
+    ann = await room.open_app("ann")
+    bob = await room.open_app("bob")
     first = await ann.read("turn")
 
     room.database.execute("BEGIN IMMEDIATE")
@@ -86,25 +87,26 @@ async def test_failed_write_is_repeated_and_only_a_legal_action_counts(room: Roo
 
 
 @pytest.mark.parametrize("number", [*slow(signal.SIGTERM), signal.SIGKILL], ids=["deploy", "crash"])
-async def test_click_while_the_engine_is_down_outlasts_the_players_socket(
-    room: Room, number: int
-) -> None:
+async def test_click_that_is_typed_while_the_engine_is_down_counts(room: Room, number: int) -> None:
     await room.start()
-    ann = await room.connect("ann")
-    bob = await room.connect("bob")
-    turn = await ann.read("turn")
+    await room.open_app("bob")
+    app = await room.run("player.py", room.port, "ann")
+    assert app.stdin
+    assert app.stdout
+    await asyncio.wait_for(app.stdout.readuntil(b"ann may call or raise or fold"), 120)
     room.engine.send_signal(number)
     await room.engine.wait()
-    await ann.act(turn, "call")
-    await ann.socket.close()
+    app.stdin.write(b"call\n")
+    await asyncio.sleep(4)
     await room.start_engine()
-    await bob.read("action")
+    output = await asyncio.wait_for(app.stdout.readuntil(b"ann: call, by player"), 120)
+    assert output.count(b"Connected") == 1
     assert room.actions() == [("ann", "call", "player")]
 
 
 async def test_failures_lose_and_double_no_click_of_bots(room: Room) -> None:  # noqa: C901, PLR0915
     async def click_once_at_each_step(player_id: str) -> None:
-        player = await room.connect(player_id)
+        player = await room.open_app(player_id)
         while True:
             turn = await player.read("turn")
             if turn["player_id"] == player_id and turn["step"] not in clicks:
@@ -176,11 +178,12 @@ async def test_failures_lose_and_double_no_click_of_bots(room: Room) -> None:  #
 @pytest.mark.parametrize("how", ["hangs", *slow("is refused")])
 async def test_turn_waits_while_the_link_is_broken(room: Room, how: str) -> None:
     room.turn_seconds = 6
+    reasons = await room.record_reasons("carol")
     links = await room.add_link_proxy()
     await room.start()
     room.set_bank_ms("carol", 1000)
-    carol = await room.connect("carol")
-    await room.connect("dave")
+    carol = await room.open_app("carol")
+    await room.open_app("dave")
     turn = await carol.read("turn")
     if how == "hangs":
         links.blackhole()
@@ -190,6 +193,7 @@ async def test_turn_waits_while_the_link_is_broken(room: Room, how: str) -> None
     # The second case outlasts the 15 seconds that the loss of a single session would give.
     await asyncio.sleep(6 + 1 + 3 + (1 if how == "hangs" else 25))
     assert room.actions() == []
+    assert reasons == ["server-restart"]
 
     await links.restore()
     await carol.read("action")
@@ -215,6 +219,39 @@ async def test_records_show_the_turn_that_a_failing_loop_repeats(
     await asyncio.to_thread(wait_until, is_recorded, "the archive to show the repeated turn")
 
 
+async def test_only_the_apps_message_gives_the_reason_closed(room: Room) -> None:
+    reasons = await room.record_reasons("ann")
+    await room.start()
+
+    for count, code in enumerate((1000, 1001, 1012), start=1):
+        ann = await room.connect("ann")
+        await ann.read("arrival")
+        await ann.socket.close(code, "server-restart")
+        await until(lambda count=count: len(reasons) == count)
+    assert reasons == [None] * 3
+
+    app = await room.run("player.py", room.port, "ann")
+    app.send_signal(signal.SIGINT)
+    assert await app.wait() == 0
+    await until(lambda: len(reasons) == 4)
+    assert reasons[-1] == "closed"
+
+
+async def test_player_who_has_quit_can_neither_watch_nor_act(room: Room) -> None:
+    """They would get the time of a disconnected player."""
+    await room.start()
+    ann = await room.connect("ann")
+    bob = await room.connect("bob")
+    turn = await ann.read("turn")
+    broadcast([ann.socket], "quit")
+    broadcast([ann.socket], f"ring {turn['step']} fold")
+    await asyncio.wait_for(ann.reading, 60)
+
+    ann = await room.connect("ann")
+    await ann.act(turn, "call")
+    assert (await bob.read("action"))["action"] == "call"
+
+
 async def test_player_cannot_break_their_own_link(room: Room) -> None:
     """A link that breaks gives its player free time."""
 
@@ -225,12 +262,11 @@ async def test_player_cannot_break_their_own_link(room: Room) -> None:
                 await cheat.socket.send(message)
         await cheat.socket.close()
 
-    links = await room.add_link_proxy()
+    reasons = await room.record_reasons("ann")
     await room.start()
     ann = await room.connect("ann")
     await room.connect("bob")
     turn = await ann.read("turn")
-    link_count = len(links.replies)
 
     step = f"ring {turn['step']}"
     garbage = [
@@ -244,25 +280,47 @@ async def test_player_cannot_break_their_own_link(room: Room) -> None:
     ann = await room.connect("ann")
     await ann.act(turn, "raise 300")
     assert (await ann.read("action"))["size"] == 300
-    assert len(links.replies) == link_count
+    assert reasons
+    assert "server-restart" not in reasons
 
 
 @pytest.mark.slow
 async def test_player_cannot_break_their_link_with_many_sockets(room: Room) -> None:
-    links = await room.add_link_proxy()
+    reasons = await room.record_reasons("ann")
     await room.start()
     bob = await room.connect("bob")
     await room.connect("ann")
     turn = await bob.read("turn")
-    link_count = len(links.replies)
 
-    # Each new socket makes the engine send messages, which the gateway copies to every socket.
+    # Each new link makes the engine send messages to every link of the table.
     await asyncio.gather(*(room.connect("ann") for _ in range(300)))
     await asyncio.sleep(3)  # A link's ping would have timed out by now.
     ann = await room.connect("ann")
     await ann.act(turn, "call")
     await bob.read("action")
-    assert len(links.replies) == link_count
+    assert "kicked" in reasons
+    assert "server-restart" not in reasons
+
+
+async def test_flood_drops_only_its_socket(room: Room) -> None:
+    reasons = await room.record_reasons("ann")
+    await room.start()
+    ann = await room.connect("ann")
+    await room.connect("bob")
+    turn = await ann.read("turn")
+
+    for count, kind in enumerate(("send", "ping", "pong"), start=1):
+        cheat = await room.connect("ann")
+        await cheat.read("turn")
+        with pytest.raises(ConnectionClosed):  # noqa: PT012 - any call may be the last
+            for number in range(100_000):
+                await getattr(cheat.socket, kind)(f"{number:100}")
+                await asyncio.sleep(0)
+        await until(lambda count=count: len(reasons) >= count)
+
+    await ann.act(turn, "call")
+    await ann.read("action")
+    assert "server-restart" not in reasons
 
 
 async def test_fifth_tab_closes_one_other_for_good(room: Room) -> None:
@@ -410,9 +468,10 @@ async def test_gateway_drops_only_the_player_who_stops_reading(room: Room) -> No
         bob = await room.connect("bob")
         bobs_link = await links.get()
         bob.socket.transport.pause_reading()
-        for _ in range(300):
-            await bobs_link.send(json.dumps({"padding": "x" * 100_000}))
-            await asyncio.sleep(0.01)
+        with pytest.raises(ConnectionClosed):  # noqa: PT012 - any call may be the last
+            for _ in range(3000):
+                await bobs_link.send(json.dumps({"padding": "x" * 100_000}))
+                await asyncio.sleep(0.01)
         bob.socket.transport.resume_reading()
         await bob.reading
         await ann.socket.send("ring h1.0 call")
@@ -438,5 +497,5 @@ async def test_app_reconnects_and_sends_what_was_typed_meanwhile(room: Room) -> 
     await room.start_gateway()
     await asyncio.wait_for(app.stdout.readuntil(b"ann: call, by player"), 120)
 
-    stranger = await room.run("player.py", room.port, "nobody")
+    stranger = await room.spawn(sys.executable, ROOM / "player.py", room.port, "nobody")
     assert await asyncio.wait_for(stranger.wait(), 60) == 1

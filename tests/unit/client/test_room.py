@@ -8,7 +8,7 @@ from functools import partial
 
 import pytest
 
-from seatwarden_client import Engine, Gateway, Outcome
+from seatwarden_client import Engine, Gateway, Outcome, UnsavedActionsError
 from tests.support.clients import PYTHON_EXAMPLES, betting_turn, import_example
 
 
@@ -84,7 +84,7 @@ async def test_click_during_a_restart_counts_once(site, how):
 
     site.ann.is_silent = True
     await site.start_engine()
-    for _ in range(2):  # The gateway repeats it, and so does the app.
+    for _ in range(2):  # The app repeats it on each new socket.
         site.room.receive("ann", click)
         await asyncio.sleep(1)
     assert site.actions() == [("ann", "call", "player")]
@@ -121,11 +121,57 @@ async def test_newer_engine_overrules_the_slow_save_of_a_timeout(site, example, 
     assert site.messages[-1]["player_id"] == "bob"
 
 
-async def test_engine_continues_after_a_late_load_of_an_older_one(site, example):
-    await example.database.load_hand("ring", "older")
-    site.room.receive("ann", site.click("call"))
+async def test_engine_exits_if_an_older_one_takes_its_row_late(site, example):
+    await example.database.take_table("ring", "older")
+    click = site.click("call")
+    site.room.receive("ann", click)
+    await asyncio.sleep(1)
+    assert site.room.exiting.is_set()
+    assert site.room.lost_table == "ring"
+    await site.engine.close()
+
+    await site.start_engine()
+    site.room.receive("ann", click)
     await asyncio.sleep(1)
     assert site.actions() == [("ann", "call", "player")]
+
+
+async def test_older_engine_that_misses_the_takeover_saves_nothing(site, monkeypatch):
+    older = site.room
+    monkeypatch.setattr(site.engine._tables, "observe_takeover", lambda *_: None)  # noqa: SLF001
+    await site.start_engine()
+    await asyncio.sleep(1)
+    for _ in range(20):
+        player_id = site.messages[-1]["player_id"]
+        site.room.receive(player_id, site.click("fold"))
+        await asyncio.sleep(15)
+        site.room.receive("ann", "hello")
+    assert [by for _, _, by in site.actions()] == ["player"] * 20
+    assert older.exiting.is_set()
+    assert not site.room.exiting.is_set()
+
+
+@pytest.mark.parametrize("seconds", [1, 3, 8], ids=["waiting", "loading", "saving again"])
+async def test_stop_after_a_failed_save_reports_the_action(site, example, monkeypatch, seconds):
+    async def load_slowly(table_id):
+        await asyncio.sleep(5)
+        return await load_hand(table_id)
+
+    async def fail_slowly(*_):
+        await asyncio.sleep(2 if failures else 0)
+        failures.append(OSError("the disk is full"))
+        raise failures[-1]
+
+    failures = []
+    load_hand = example.database.load_hand
+    monkeypatch.setattr(example.database, "load_hand", load_slowly)
+    monkeypatch.setattr(example.database, "save_turn", fail_slowly)
+    site.room.receive("ann", site.click("call"))
+    await asyncio.sleep(seconds)
+    with pytest.raises(UnsavedActionsError) as caught:
+        await site.engine.close()
+    assert {outcome.action for _, outcome in caught.value.outcomes} == {"call"}
+    await site.service.crash(site.engine)  # Otherwise the fixture's `close` would raise it again.
 
 
 async def test_failing_loop_keeps_the_click_of_a_player_who_has_gone(site, example, monkeypatch):
@@ -151,6 +197,7 @@ async def test_failing_loop_takes_no_table_back(site, monkeypatch):
     site.room.receive("bob", site.click("call"))
     await asyncio.sleep(1)
     assert site.actions() == [("ann", "fold", "player"), ("bob", "call", "player")]
+    await site.service.crash(old)  # Its `close` would report the failure.
 
 
 @pytest.mark.parametrize(
@@ -183,32 +230,54 @@ async def test_tournament_is_paid_once_although_its_players_have_gone(
             action = "raise 300" if player_id == "carol" else "fold"
             room.receive(player_id, f"click cup {turn['step']} {action}")
 
+    def start_room(engine):
+        room = example.Room(engine)
+        for player_id in ("carol", "dave"):
+            room.links[player_id].add(partial(play_as, player_id))
+        engine.run_table("cup", room.play)
+        return room
+
     await example.database.create_schema()
     with monkeypatch.context() as patch:
         patch.setattr(example.database, "pay_prize", None)
-        async with Engine(virtual_seatwarden.amqp_url) as engine:
-            room = example.Room(engine)
-            for player_id in ("carol", "dave"):
-                room.links[player_id].add(partial(play_as, player_id))
-            engine.run_table("cup", room.play)
-            await asyncio.sleep(60)
+        engine = Engine(virtual_seatwarden.amqp_url)
+        await engine.start()
+        room = start_room(engine)
+        await asyncio.sleep(60)
+        await virtual_seatwarden.crash(engine)
     assert select("SELECT * FROM prizes") == []
 
     for _ in range(2):
         async with Engine(virtual_seatwarden.amqp_url) as engine:
             await engine.run_table("cup", example.Room(engine).play).wait()
-        assert select("SELECT * FROM prizes") == [("cup", "carol", 5000)]
-    assert (await example.database.load_hand("cup", "reader")).lead == 5 * 100 + 5 * 50
+        assert select("SELECT player_id, amount FROM prizes") == [("carol", 5000)]
+    assert (await example.database.load_hand("cup")).lead == 5 * 100 + 5 * 50
+
+    with closing(sqlite3.connect("room.db")) as database, database:
+        database.execute("DELETE FROM hands")  # The next tournament uses the same table.
+    async with Engine(virtual_seatwarden.amqp_url) as engine:
+        room = start_room(engine)
+        await asyncio.sleep(60)
+    assert select("SELECT player_id, amount FROM prizes") == [("carol", 5000)] * 2
+
+
+async def test_each_prize_of_a_game_is_paid_once(example):
+    await example.database.create_schema()
+    prizes = [("ann", "first place"), ("ann", "bounty"), ("bob", "second"), ("eve", "second")]
+    for player_id, prize in prizes * 2:
+        await example.database.pay_prize("cup", "h11", player_id, prize, 100)
+    assert select("SELECT player_id, prize FROM prizes ORDER BY rowid") == prizes
 
 
 async def test_repeated_save_charges_the_time_bank_once(example):
     database = example.database
     await database.create_schema()
-    hand = await database.load_hand("t1", "engine")
+    await database.take_table("t1", "engine")
+    hand = await database.load_hand("t1")
     bank_ms = await database.load_bank_ms("p1")
     next_hand = hand.after("call", None)
     for _ in range(2):
         call = Outcome("player", "call")
         assert await database.save_turn("engine", hand.step, betting_turn(), call, 700, next_hand)
     assert await database.load_bank_ms("p1") == bank_ms - 700
-    assert await database.load_hand("t1", "engine") == next_hand
+    assert await database.load_hand("t1") == next_hand

@@ -22,7 +22,10 @@ CREATE TABLE IF NOT EXISTS actions (
     table_id TEXT, step TEXT, turn_id TEXT, player_id TEXT, action TEXT, size INTEGER,
     ended_by TEXT, PRIMARY KEY (table_id, step)
 );
-CREATE TABLE IF NOT EXISTS prizes (table_id TEXT PRIMARY KEY, player_id TEXT, amount INTEGER);
+CREATE TABLE IF NOT EXISTS prizes (
+    table_id TEXT, hand_id TEXT, player_id TEXT, prize TEXT, amount INTEGER,
+    PRIMARY KEY (table_id, hand_id, player_id, prize)
+);
 """
 
 log = logging.getLogger("room")
@@ -35,20 +38,22 @@ async def create_schema() -> None:
     await transact(lambda connection: connection.executescript(SCHEMA))
 
 
-async def load_hand(table_id: str, engine_id: str) -> Hand:
-    """Return the hand that is in progress at a table. At a new table, deal the first hand.
+async def take_table(table_id: str, engine_id: str) -> None:
+    """Let only this engine save the table's turns. At a new table, deal the first hand.
 
-    From now on, only this engine can save the table's turns. Otherwise an old engine's slow save of
-    a timeout could overrule the action that the player takes in this engine.
+    Otherwise an old engine's slow save of a timeout could overrule the action that the player takes
+    in this engine.
     """
+    query = "INSERT INTO hands VALUES (?, ?, ?) ON CONFLICT DO UPDATE SET engine = excluded.engine"
+    first_hand = json.dumps(asdict(deal(number=1, lead=0)))
+    await transact(lambda connection: connection.execute(query, [table_id, first_hand, engine_id]))
+
+
+async def load_hand(table_id: str) -> Hand:
+    """Return the hand that is in progress at a table."""
 
     def load(connection: sqlite3.Connection) -> Hand:
-        first_hand = json.dumps(asdict(deal(number=1, lead=0)))
-        rows = connection.execute(
-            "INSERT INTO hands VALUES (?, ?, ?)"
-            " ON CONFLICT (table_id) DO UPDATE SET engine = excluded.engine RETURNING hand",
-            [table_id, first_hand, engine_id],
-        )
+        rows = connection.execute("SELECT hand FROM hands WHERE table_id = ?", [table_id])
         (text,) = rows.fetchone()
         return Hand(**json.loads(text))
 
@@ -73,7 +78,7 @@ async def save_turn(
     """Save a turn's action, the time bank that it used, and the hand that follows it.
 
     Returns:
-        False if another engine has loaded the table since, in which case nothing changes.
+        False if another engine has taken the table, in which case nothing changes.
     """
 
     def save(connection: sqlite3.Connection) -> bool:
@@ -102,13 +107,14 @@ async def save_turn(
     return await transact(save)
 
 
-async def pay_prize(table_id: str, player_id: str, amount: int) -> None:
-    """Pay a tournament's prize, unless it has been paid.
+async def pay_prize(table_id: str, hand_id: str, player_id: str, prize: str, amount: int) -> None:
+    """Pay a prize, unless it has been paid. `hand_id` names the hand at which the game stopped.
 
     If your room also changes a balance, do that in this transaction, and only if the row is new.
     """
-    query = "INSERT INTO prizes VALUES (?, ?, ?) ON CONFLICT DO NOTHING"
-    await transact(lambda connection: connection.execute(query, [table_id, player_id, amount]))
+    query = "INSERT INTO prizes VALUES (?, ?, ?, ?, ?) ON CONFLICT DO NOTHING"
+    values = [table_id, hand_id, player_id, prize, amount]
+    await transact(lambda connection: connection.execute(query, values))
 
 
 async def transact[T](work: Callable[[sqlite3.Connection], T]) -> T:

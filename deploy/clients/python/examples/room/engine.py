@@ -1,8 +1,8 @@
 """Runs the room's tables. Usage: python engine.py AMQP_URL PORT.
 
-For each player, a gateway opens a WebSocket to `/PLAYER_ID` on this port. That *link* carries the
-player's clicks to the engine, and the tables' messages to the player. The engine trusts its links,
-so only your gateways may be able to reach the port.
+For each of a player's sockets, a gateway opens a WebSocket to `/PLAYER_ID` on this port. That
+*link* carries the player's clicks to the engine, and the tables' messages to the player. The engine
+trusts its links, so only your gateways may be able to reach the port.
 """
 
 import asyncio
@@ -45,37 +45,51 @@ class Room:
     Attributes:
         hands: The current hand, by table.
         links: The functions that send a message to a player without waiting, by player.
+        exiting: Set when the process must exit.
+        lost_table: A table that the database has given to another engine.
     """
 
     def __init__(self, engine: Engine) -> None:
         self.engine = engine
         self.hands: dict[str, Hand] = {}
         self.links: defaultdict[str, set[Callable[[str], None]]] = defaultdict(set)
+        self.exiting = asyncio.Event()
+        self.lost_table: str | None = None
 
     async def play(self, table_id: str, stopping: asyncio.Event) -> None:
         """Run a table until its game ends or the engine closes. An error stops no other table."""
+        await database.take_table(table_id, self.engine.source)
+        failure = None
         while not stopping.is_set():
             try:
                 await self.continue_game(TABLES[table_id], stopping)
+                failure = None
             except ClientClosedError:  # The table has been asked to stop.
-                raise
-            except Exception:
+                break
+            except Exception as error:
                 log.exception("table %s has failed, and will continue from the database", table_id)
+                failure = error
                 await asyncio.sleep(RETRY_SECONDS)
+        if failure:  # An action may be unsaved.
+            raise failure
 
     async def continue_game(self, table: Table, stopping: asyncio.Event) -> None:
-        """Play from the saved hand."""
-        load_hand = partial(database.load_hand, table.id, self.engine.source)
-        if not table.find_winner(await load_hand()):  # A winner is paid even if nobody returns.
+        """Do the next thing that the saved hand calls for."""
+        hand = await database.load_hand(table.id)
+        is_first_load = table.id not in self.hands
+        self.hands[table.id] = hand
+        if winner := table.find_winner(hand):
+            await database.pay_prize(table.id, hand.id, winner, "first place", PRIZE)
+            self.show(table, "prize", player_id=winner, amount=PRIZE)
+            self.engine.publish(TableClosed(table_id=table.id))  # This sets `stopping`.
+        elif is_first_load:
             await self.wait_for_players(table, stopping)
-        while not stopping.is_set():
-            hand = await load_hand()
-            if winner := table.find_winner(hand):
-                await database.pay_prize(table.id, winner, PRIZE)
-                self.show(table, "prize", player_id=winner, amount=PRIZE)
-                self.engine.publish(TableClosed(table_id=table.id))  # This sets `stopping`.
-            else:
-                await self.play_turn(table, hand)
+        elif not await self.play_turn(table, hand):
+            # Exit, so that the players move to the other engine. If that engine has gone, the
+            # process manager starts this one again.
+            self.lost_table = table.id
+            self.exiting.set()
+            await stopping.wait()
 
     async def wait_for_players(self, table: Table, stopping: asyncio.Event) -> None:
         """Let the players return after a restart.
@@ -92,9 +106,8 @@ class Room:
                 seconds += 1
             await asyncio.sleep(1)
 
-    async def play_turn(self, table: Table, hand: Hand) -> None:
-        """Play and save one turn."""
-        self.hands[table.id] = hand
+    async def play_turn(self, table: Table, hand: Hand) -> bool:
+        """Play and save one turn. Return False if another engine has taken the table."""
         player_id = table.players[hand.seat]
         bank_ms = await database.load_bank_ms(player_id)
         event = BettingTurn(
@@ -116,15 +129,17 @@ class Room:
         used_ms = await turn.time_bank_used_ms()
 
         next_hand = hand.after(outcome.action, outcome.data)
-        if await database.save_turn(
+        if not await database.save_turn(
             self.engine.source, hand.step, event, outcome, used_ms, next_hand
         ):
-            self.show(
-                table, "action", player_id=player_id,
-                action=outcome.action, size=outcome.data, by=outcome.by,
-            )  # fmt: skip
-            if next_hand.id != hand.id:
-                self.engine.publish(HandEnded(table_id=table.id, hand_id=hand.id))
+            return False
+        self.show(
+            table, "action", player_id=player_id,
+            action=outcome.action, size=outcome.data, by=outcome.by,
+        )  # fmt: skip
+        if next_hand.id != hand.id:
+            self.engine.publish(HandEnded(table_id=table.id, hand_id=hand.id))
+        return True
 
     def receive(self, player_id: str, message: str) -> None:
         """Handle `click TABLE STEP ACTION [SIZE]`, or the `hello` of a player's new socket."""
@@ -177,9 +192,8 @@ async def main(url: str, port: int) -> None:
     await database.create_schema()
     engine = Engine(url)
     room = Room(engine)
-    stopping = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
-        asyncio.get_running_loop().add_signal_handler(number, stopping.set)
+        asyncio.get_running_loop().add_signal_handler(number, room.exiting.set)
     server = await serve(
         partial(serve_link, room), "127.0.0.1", port, start_serving=False, close_timeout=1,
         reuse_port=True,  # So that an engine that starts too early can still take over.
@@ -189,7 +203,9 @@ async def main(url: str, port: int) -> None:
             engine.run_table(table_id, room.play)
         await server.start_serving()
         print(f"The engine is listening on port {port}", flush=True)
-        await engine.run_until(stopping.wait())
+        await engine.run_until(room.exiting.wait())
+    if room.lost_table:
+        raise ClientError(f"another engine has taken table {room.lost_table} in the database")
 
 
 if __name__ == "__main__":

@@ -30,13 +30,17 @@ class App:
     async def stay_connected(self, url: str) -> None:
         """Replace the socket whenever it closes or falls silent, unless the player is refused."""
         while True:
+            interval = asyncio.create_task(asyncio.sleep(1))  # It includes a slow attempt's time.
             with suppress(OSError, WebSocketException):
                 async with connect(url, proxy=None, close_timeout=0) as self.socket:
-                    print("Connected")
-                    await self.read(self.socket)
+                    try:
+                        await self.read(self.socket)
+                    except asyncio.CancelledError:  # The player has pressed Ctrl-C.
+                        broadcast([self.socket], "quit")
+                        raise
             if self.socket and self.socket.close_code == REFUSED:
                 sys.exit(f"Refused: {self.socket.close_reason}")
-            await asyncio.sleep(1)
+            await interval
 
     async def read(self, socket: ClientConnection) -> None:
         """Answer pings and show messages. After a silence, this raises `TimeoutError`."""
@@ -47,6 +51,7 @@ class App:
                 await socket.send("pong")
                 continue
             if not has_resent:  # The server is ready, and the old socket may have lost a click.
+                print("Connected")
                 self.send_last_click()
                 has_resent = True
             self.show(json.loads(message))
