@@ -6,6 +6,7 @@
 //
 // Call `act(tableId, step, action)` when the player chooses an action, and `disconnect()` when they log out. The
 // action can include a size, as in `raise 300`. The player's last click at each table is sent again after each reconnect.
+// The server gets the message `quit` if the player logs out or leaves the page.
 //
 // After 5 seconds without a message, the socket counts as dead. Browsers delay new WebSockets after repeated failures:
 // Chromium by up to 5 seconds, and Firefox by up to 60. So when a socket has closed, the code first tests the network
@@ -40,7 +41,7 @@ function connect() {
   socket.onmessage = ({ data }) => {
     reconnectAfter(5000);
     if (data === 'ping') return socket.send('pong');
-    if (!hasResent) lastClicks.forEach(sendClick);
+    if (!hasResent) lastClicks.forEach(send);
     hasResent = true;
     show(data);
   };
@@ -57,6 +58,7 @@ function connect() {
 
 function disconnect() {
   lastClicks.clear();
+  send('quit');
   closeSocket();
 }
 
@@ -113,11 +115,12 @@ function act(tableId, step, action) {
   lastClicks.set(tableId, click);
   const [oldest] = lastClicks.keys();
   if (lastClicks.size > 50) lastClicks.delete(oldest); // Hours of fast-fold tables would be resent as a flood.
-  sendClick(click);
+  send(click);
 }
 
-function sendClick(click) {
-  if (socket.readyState === WebSocket.OPEN) socket.send(click);
+function send(message) {
+  if (socket?.readyState === WebSocket.OPEN) socket.send(message);
 }
 
+addEventListener('pagehide', () => send('quit'));
 connect();
