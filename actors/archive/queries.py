@@ -124,6 +124,10 @@ _MAX_OVERHANG = 3_600 * SECOND
 """How far beyond a period's end `tally_turns` looks for the turns that were open then."""
 _SETTLING_TIME = 900 * SECOND
 """How long a turn can run if it is held, and how late a report about it can still be recorded."""
+MAX_ARCHIVE_LAG = 20 * SECOND
+"""How far a working archiver can be behind the present. It is furthest when nothing is recorded."""
+CONFIRMATION_WAIT = 3 * SECOND
+"""How long after a decision the engine's confirmation may still be on its way."""
 MAX_COUNT = 10_000
 """`tally_turns` stops counting ordinary turns beyond this number, as a period can have millions."""
 
@@ -266,12 +270,20 @@ class Coverage(NamedTuple):
             return f"This period is after the archive ends, at {to_rfc3339(self.until)}."
         return None
 
-    def describe_omissions(self, turns: TurnFilter) -> Iterator[str]:
-        """State each reason why a list of losses may lack turns."""
+    def describe_omissions(self, turns: TurnFilter, due: int) -> Iterator[str]:
+        """State each reason why a list of losses may lack turns.
+
+        Args:
+            turns: The list's filter. Without an end, it asks for the turns that have ended so far.
+            due: The time up to which a working archiver has stored every record by now.
+        """
         if self.since is None or self.until is None:
             yield "The archive is empty."
             return
-        start = max(self.since, self.pruned_before or 0)
+        start = self.pruned_before or 0
+        # A search for the turns so far may start generously, even before a new room has opened.
+        if turns.until is not None:
+            start = max(start, self.since)
         if turns.since is not None and turns.since < start:
             yield f"The archive has no records from before {to_rfc3339(start)}."
         for gap in self.gaps:
@@ -280,10 +292,19 @@ class Coverage(NamedTuple):
                 yield f"The archive has a gap in this period, until {gap.until}."
                 break
         settled = self.until - _SETTLING_TIME
-        if turns.until is None or turns.until > settled:
+        if turns.until is not None and turns.until <= settled:
+            return
+        if self.until < due:
+            yield (
+                f"The archive is behind: it ends at {to_rfc3339(self.until)}. Check that"
+                " `seatwarden archive run` is running, or choose a period that ends by"
+                f" {to_rfc3339(settled)}."
+            )
+        elif turns.until is not None:
             yield (
                 f"The archive ends at {to_rfc3339(self.until)}, when some players' turns may still"
-                f" have been running. Choose a period that ends by {to_rfc3339(settled)}, or wait."
+                " have been running. Leave out the period's end to list the turns so far, or"
+                f" choose an end no later than {to_rfc3339(settled)}."
             )
 
     def describe(self) -> str:
@@ -331,7 +352,7 @@ def find_turns(
     rows = _list_turns(db, turns, limit + 1, before)
     page = list(rows)[:limit]
     next_cursor = page[-1] if len(rows) > limit else None
-    return Page(_load_combined(db, [rows[cursor] for cursor in page]), next_cursor)
+    return Page(list(_load_combined(db, [rows[cursor] for cursor in page])), next_cursor)
 
 
 def require_stories(db: sa.Connection, since: int | None) -> None:
@@ -362,6 +383,14 @@ def find_losses(
     return Page([turn for turn in found if turn.story.loss], next_cursor)
 
 
+def read_losses(db: sa.Connection, turns: TurnFilter, limit: int | None) -> Iterator[Turn]:
+    """Yield the turns of `find_losses`, oldest first, without keeping them all in memory."""
+    losses = _list_losses(db, turns)
+    cursors = sorted(losses, reverse=True)[:limit]
+    return _load_combined(db, [losses[cursor] for cursor in reversed(cursors)])
+
+
+@_repeat_after_skips
 def _list_losses(db: sa.Connection, turns: TurnFilter) -> dict[Cursor, Row]:
     """Return the key, start and certainty of each selected loss. This reads no other turn."""
     require_stories(db, turns.since)
@@ -401,11 +430,15 @@ def _find_candidates(db: sa.Connection, turns: TurnFilter) -> set[tuple[str, boo
     was_in_time = sa.exists().where(_SAME_TURN, _other.c.decided_at >= story.reconnected_at)
     # Every decision is unconfirmed in its turn's first record.
     was_closed = sa.exists().where(_SIBLING, _other.c.ended_by.is_not(None))
+    is_unanswered = ~was_closed
+    # Otherwise a healthy room would nearly always show its latest decision as a loss.
+    if covered_until := read_covered_until(db):
+        is_unanswered &= story.loss_time <= covered_until - CONFIRMATION_WAIT
     query = sa.select(records.c.turn_key, records.c.kind != Kind.TURN).where(
         story.seq == records.c.seq,
         story.loss_time >= (turns.since or 0) - NOTABLE_DELAY,
         story.reconnected_at.is_(None) | was_in_time,
-        story.fault.is_distinct_from(UNCONFIRMED) | records.c.ended_by.is_not(None) | ~was_closed,
+        story.fault.is_distinct_from(UNCONFIRMED) | records.c.ended_by.is_not(None) | is_unanswered,
     )
     if turns.until is not None:
         query = query.where(
@@ -495,20 +528,19 @@ def find_first_turn(db: sa.Connection, turns: TurnFilter) -> Turn | None:
     """
     oldest_first = _select(Kind.TURN).order_by(None).order_by(records.c.time, records.c.seq)
     rows = _fetch(db, oldest_first.where(*turns.conditions()).limit(1))
-    return next(iter(_load_combined(db, rows)), None)
+    return next(_load_combined(db, rows), None)
 
 
-def _load_combined(db: sa.Connection, rows: list[Row]) -> list[Turn]:
-    loaded = load_turns(db, {row["turn_key"] for row in rows if row["turn_key"]})
-    # `load_turns` has checked these rows too, unless their key is missing.
-    load_records(db, [row for row in rows if not row["turn_key"]])
-    combined = []
-    for row in rows:
-        for record in loaded[row["turn_key"]]:
-            is_same = parse_time(record.data.started_at) == row["started_at"]
-            if is_same and row["seq"] not in skipped_records(db):
-                combined.append(_to_turn(db, record))
-    return combined
+def _load_combined(db: sa.Connection, rows: list[Row]) -> Iterator[Turn]:
+    """Yield each timeline's turn, as its valid records show it. Only one batch is in memory."""
+    for batch in batched(rows, BATCH_SIZE, strict=False):
+        loaded = load_turns(db, {row["turn_key"] for row in batch if row["turn_key"]})
+        # `load_turns` has checked these rows too, unless their key is missing.
+        load_records(db, [row for row in batch if not row["turn_key"]])
+        for row in batch:
+            for record in loaded[row["turn_key"]]:
+                if parse_time(record.data.started_at) == row["started_at"]:
+                    yield _to_turn(db, record)
 
 
 def _to_turn(db: sa.Connection, record: TimelineRecord) -> Turn:
@@ -616,6 +648,12 @@ def policy_text(db: sa.Connection, digest: str) -> str | None:
         return None
     policy: PolicyRecord = found[0].value
     return policy.data.text
+
+
+def read_covered_until(db: sa.Connection) -> int | None:
+    """Return the end of the period that the archive covers."""
+    covered_until: int | None = db.scalar(sa.select(state.c.covered_until).where(state.c.id == 1))
+    return covered_until
 
 
 def coverage(db: sa.Connection) -> Coverage:

@@ -2,7 +2,7 @@
 
 import json
 import textwrap
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Annotated
 
 import sqlalchemy as sa
@@ -15,6 +15,7 @@ from actors.archive.database import skipped_records
 from actors.archive.queries import TurnFilter
 from actors.archive.records import MALFORMED
 from actors.archive.turns import Turn
+from actors.broker.clock import SystemClock
 from actors.cli.common import EXIT_FAILURE, exit_with_error, flag, print_line
 from actors.cli.connection import AmqpOption
 from actors.cli.reading import ArchiveOption, read_archive, with_turn_filter
@@ -75,8 +76,8 @@ def explain(
     --archive, this command reads a temporary copy of the broker's audit stream.
 
     Exit status: 0 if found, 1 if nothing was found, 2 for invalid input or any other error.
-    With --at-fault, it is also 2 if the list may lack turns, as when the archive does not extend
-    15 minutes beyond --until.
+    With --at-fault, it is also 2 if the list may lack turns, as when the archive is behind, or does
+    not extend 15 minutes beyond --until. Leave out --until to list the turns so far.
     """
     if turns == TurnFilter():
         exit_with_error(
@@ -87,12 +88,14 @@ def explain(
         exit_with_error("give only one of --unapplied, --moved, --at-fault and --policy-text")
     given = {"turn": turns.turn, "table": turns.table, "hand": turns.hand, "player": turns.player}
     ids = ", ".join(f"{name} {value}" for name, value in given.items() if value is not None)
+    # Read the clock first. A copy of the audit stream ends at the time when the copying began.
+    due = SystemClock().now() - queries.MAX_ARCHIVE_LAG
     with read_archive(archive, amqp_url) as db:
         try:
             if moved:
                 _list_moved(db, turns, limit or LIST_LIMIT, as_json=as_json)
             elif at_fault:
-                _list_losses(db, turns, limit, as_json=as_json)
+                _list_losses(db, turns, limit, due, as_json=as_json)
             elif unapplied or not (ids or policy_text):
                 _list_decisions(
                     db, turns, limit or LIST_LIMIT, unapplied=unapplied, as_json=as_json
@@ -151,34 +154,53 @@ def _list_moved(db: sa.Connection, turns: TurnFilter, limit: int, *, as_json: bo
     typer.echo(queries.coverage(db).describe_period(), err=True)
 
 
-def _list_losses(db: sa.Connection, turns: TurnFilter, limit: int | None, *, as_json: bool) -> None:
-    page = queries.find_losses(db, turns, limit)
-    losses = [(turn, turn.story.loss) for turn in reversed(page.turns) if turn.story.loss]
-    for turn, fault in losses:
-        if as_json:
-            verdict = {"fault": fault.cause, "certain": fault.is_certain}
-            typer.echo(json.dumps(verdict | _describe(turn)))
-        else:
-            typer.echo(formatting.format_loss(turn.story, fault))
-
-    players = pluralize(len({turn.record.data.player_id for turn in page.turns}), "player")
-    certain = sum(fault.is_certain for _, fault in losses)
-    summary = f"{pluralize(len(losses), 'turn')} of {players}"
-    typer.echo(f"{summary}: {certain} certain, {len(losses) - certain} possible", err=True)
+def _list_losses(
+    db: sa.Connection, turns: TurnFilter, limit: int | None, due: int, *, as_json: bool
+) -> None:
+    listed = _print_losses(queries.read_losses(db, turns, limit), as_json=as_json)
     tally = queries.tally_turns(db, turns, at_fault=True)
-    if still_open := tally.describe_open():
-        typer.echo(still_open, err=True)
     covered = queries.coverage(db)
-    omissions = list(covered.describe_omissions(turns))
-    if page.next:
-        omissions.append(f"--limit has left out {pluralize(tally.total - len(losses), 'turn')}.")
+    omissions = list(covered.describe_omissions(turns, due))
+    if still_open := tally.describe_open():
+        if listed:
+            # The next period lists those turns, so a daily job has missed nothing.
+            typer.echo(still_open, err=True)
+        else:
+            omissions.append(still_open)
+    if limit and tally.total > limit:
+        omissions.append(f"--limit has left out {pluralize(tally.total - limit, 'turn')}.")
     if skipped_records(db):
         omissions.append("Damaged records were skipped.")
     if omissions:
         exit_with_error(f"the list may lack turns. {' '.join(omissions)}")
     typer.echo(covered.describe_period(), err=True)
-    if not losses:
+    if turns.until is None:
+        typer.echo("Turns that are still running are not listed.", err=True)
+    if not listed:
         exit_with_error("no turn was lost while the operator was at fault", EXIT_FAILURE)
+
+
+def _print_losses(found: Iterable[Turn], *, as_json: bool) -> int:
+    """Print a line for each loss and then their totals, and return their number."""
+    players = set()
+    total = 0
+    certain = 0
+    for turn in found:
+        fault = turn.story.loss
+        if fault is None:
+            continue
+        if as_json:
+            verdict = {"fault": fault.cause, "certain": fault.is_certain}
+            typer.echo(json.dumps(verdict | _describe(turn)))
+        else:
+            typer.echo(formatting.format_loss(turn.story, fault))
+        players.add(turn.record.data.player_id)
+        total += 1
+        if fault.is_certain:
+            certain += 1
+    summary = f"{pluralize(total, 'turn')} of {pluralize(len(players), 'player')}"
+    typer.echo(f"{summary}: {certain} certain, {total - certain} possible", err=True)
+    return total
 
 
 def _describe(turn: Turn) -> dict[str, object]:

@@ -169,7 +169,7 @@ class Api:
     async def _turns_as_csv(self, request: Request) -> Response:
         page = await self._search_turns(request, turns.MAX_CSV_TURNS, None)
         # A spreadsheet has no place for the page's warnings, so the file's name carries them.
-        is_whole = page["is_complete"] and not page["warnings"]
+        is_whole = page["is_complete"] and not page["warnings"] and not page["still_open"]
         name = "turns.csv" if is_whole else "turns-incomplete.csv"
         headers = {"Content-Disposition": f'attachment; filename="{name}"'}
         return Response(turns.format_csv(page), headers=headers, media_type="text/csv")

@@ -10,7 +10,7 @@ import sqlalchemy as sa
 from actors.archive import queries
 from actors.archive.database import Archive, ArchiveError, start_thread
 from actors.archive.records import MALFORMED, describe_skipped
-from actors.archive.schema import Kind, records, state
+from actors.archive.schema import Kind, records
 from actors.console.errors import ApiError
 from statecharts.base.time import SECOND, from_rfc3339
 
@@ -18,8 +18,6 @@ MINUTE = 60 * SECOND
 HOUR = 60 * MINUTE
 LATE_MS = 1000
 """A decision or timer counts as late if it was processed more than this long after its deadline."""
-MAX_ARCHIVE_LAG = 20 * SECOND
-"""How far a working archiver can be behind the present. It is furthest when nothing is recorded."""
 MAX_MOVED = 20_000
 MAX_TURNS = 200
 """How many of the latest turns are read to count transitions.
@@ -66,10 +64,25 @@ class Progress(NamedTuple):
         return (self.covered_until or 0) < self.due
 
 
-def read_covered_until(db: sa.Connection) -> int | None:
-    """Return the end of the period that the archive covers."""
-    covered_until: int | None = db.scalar(sa.select(state.c.covered_until))
-    return covered_until
+class Losses(NamedTuple):
+    """How many turns players have lost since a time, while the operator was at fault."""
+
+    since: int
+    total: int | None = None
+    """None if they have not been counted."""
+    certain: int | None = None
+
+
+def start_of_last_hour(now: int) -> int:
+    """Return the last full minute that is at least an hour ago."""
+    return now - now % MINUTE - HOUR
+
+
+def count_losses(db: sa.Connection, now: int) -> Losses:
+    """Count the last hour's turns in the list of losses."""
+    since = start_of_last_hour(now)
+    tally = queries.tally_turns(db, queries.TurnFilter(since=since), at_fault=True)
+    return Losses(since, tally.total, tally.certain)
 
 
 @dataclass(frozen=True, slots=True)

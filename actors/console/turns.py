@@ -14,14 +14,14 @@ from msgspec import to_builtins
 
 from actors.archive import queries
 from actors.archive.export import escape_cell
-from actors.archive.queries import Coverage, Cursor, TurnFilter
+from actors.archive.queries import CONFIRMATION_WAIT, Coverage, Cursor, TurnFilter
 from actors.archive.records import describe_skipped
 from actors.console.archive import query
 from actors.console.errors import ApiError
 from actors.console.freshness import find_seat_problem
 from actors.console.projections.monitor import Monitor
 from actors.console.search import list_divisions
-from actors.console.views import CONFIRMATION_WAIT, Json, describe_rule_source, describe_seat
+from actors.console.views import Json, describe_rule_source, describe_seat
 from actors.contract.audit import Decision, Entry, Unknown
 from actors.explain.answer import explain_sentences
 from actors.explain.ending import How
@@ -126,7 +126,8 @@ async def find_turns(monitor: Monitor, match: TurnFilter, listing: Listing) -> J
     """Return a page of archived turns, newest first, with the `total` unless that is too large.
 
     On the first page, the matching open turns come before them. The field `is_complete` is false if
-    matching turns may exist that the console does not know yet.
+    matching turns may exist that the console does not know yet. `is_current` is false if the reason
+    is that the console's data is behind.
 
     Raises:
         ApiError: If the archive is unavailable and no open turn matches.
@@ -144,6 +145,7 @@ async def find_turns(monitor: Monitor, match: TurnFilter, listing: Listing) -> J
     if problem := find_seat_problem(monitor):
         warnings.append(f"Turns in progress may be missing or out of date. {problem.label}.")
 
+    due = monitor.archive_due
     try:
         found = await _search(monitor, match, listing, is_counted=True)
     except ApiError as error:
@@ -157,6 +159,7 @@ async def find_turns(monitor: Monitor, match: TurnFilter, listing: Listing) -> J
             "total": len(rows),
             "certain": None,
             "still_open": None,
+            "is_current": False,
             "is_complete": False,
         }
 
@@ -165,7 +168,8 @@ async def find_turns(monitor: Monitor, match: TurnFilter, listing: Listing) -> J
     is_exact = listing.at_fault or tally.total <= queries.MAX_COUNT
     # Every row in a list of losses needs its mark, even if that may yet change.
     covered = None if listing.at_fault else found.covered
-    omissions = list(found.covered.describe_omissions(match)) if listing.at_fault else []
+    omissions = list(found.covered.describe_omissions(match, due)) if listing.at_fault else []
+    is_current = _is_known(monitor, found.covered, match.until)
     return {
         "turns": rows + [summarize_turn(turn.story, covered) for turn in found.page.turns],
         "warnings": warnings + omissions + found.skipped,
@@ -174,7 +178,8 @@ async def find_turns(monitor: Monitor, match: TurnFilter, listing: Listing) -> J
         "total": len(rows) + tally.total if is_exact else None,
         "certain": tally.certain,
         "still_open": tally.describe_open(),
-        "is_complete": not omissions and _is_known(monitor, found.covered, match.until),
+        "is_current": is_current,
+        "is_complete": is_current and not omissions,
     }
 
 

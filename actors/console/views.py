@@ -9,7 +9,8 @@ from heapq import nsmallest
 from typing import Any
 
 from actors.admin.formatting import format_slots
-from actors.console.archive import HOUR, MINUTE, Statistics, TurnKey
+from actors.archive.queries import CONFIRMATION_WAIT
+from actors.console.archive import HOUR, MINUTE, Losses, Statistics, TurnKey, start_of_last_hour
 from actors.console.projections.journal import JournalFollower, ShardState
 from actors.console.projections.monitor import Monitor
 from actors.shard.holds import is_absent_from_turn
@@ -31,8 +32,6 @@ Json = dict[str, Any]
 MAX_SEATS = 200
 RECENT_MINUTES = 10
 MAX_OUTAGE_TABLES = 10
-CONFIRMATION_WAIT = 3 * SECOND
-"""How long after a decision the engine's confirmation may still be on its way."""
 IN_TURN_TIME = (State.ACTING, State.DISCARDING)
 PAST_TURN_TIME = (State.TIME_BANK, State.BUFFER, *GRACE_STATES)
 
@@ -62,6 +61,7 @@ def overview(monitor: Monitor) -> Json:
         "seats": [describe_seat(shard, seat) for shard, seat in listed],
         "omitted_seats": len(waiting) - len(listed),
         "unconfirmed": _describe_unconfirmed(monitor, now),
+        "at_fault": _describe_losses(monitor, now),
         "decisions": _describe_decisions(stats, now),
         "recent": {
             "minutes": RECENT_MINUTES,
@@ -104,6 +104,14 @@ def _describe_unconfirmed(monitor: Monitor, now: int) -> Json:
             )
     turns.sort(key=lambda turn: turn["time"], reverse=True)
     return {"total": len(turns), "turns": turns[:MAX_SEATS]}
+
+
+def _describe_losses(monitor: Monitor, now: int) -> Json:
+    losses = monitor.losses
+    # Without statistics, the archive is far behind or does not respond, so the count is stale.
+    if losses is None or monitor.statistics.since is None:
+        losses = Losses(start_of_last_hour(now))
+    return {"since": to_rfc3339(losses.since), "total": losses.total, "certain": losses.certain}
 
 
 def _count_seats(shards: Sequence[ShardState], state: State) -> int:

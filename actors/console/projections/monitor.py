@@ -17,6 +17,7 @@ from functools import partial
 from structlog.typing import FilteringBoundLogger
 
 from actors.archive.database import Archive
+from actors.archive.queries import MAX_ARCHIVE_LAG, read_covered_until
 from actors.broker.clock import Clock
 from actors.broker.topology import DEAD_LETTERS, WORKERS
 from actors.broker.transport import (
@@ -27,11 +28,11 @@ from actors.broker.transport import (
     is_access_refused,
 )
 from actors.console.archive import (
-    MAX_ARCHIVE_LAG,
+    Losses,
     Progress,
     Statistics,
+    count_losses,
     query,
-    read_covered_until,
     read_statistics,
 )
 from actors.console.errors import CHECK_ACCESS, ApiError
@@ -49,6 +50,9 @@ KEEP_ALIVE_SECONDS = 60.0
 WAIT_SECONDS = 5.0
 """The longest that a request waits for the projections."""
 POLL_SECONDS = 3.0
+REST_FACTOR = 10
+"""After counting the losses, the monitor rests this many times as long as that took."""
+MAX_REST_SECONDS = 30.0
 STALL_SECONDS = 15.0
 """If the archive's query takes longer than this, an error replaces the statistics until it ends."""
 MIN_RETRY_SECONDS = 0.5
@@ -71,6 +75,8 @@ class Monitor:
     journals: list[JournalFollower] = field(default_factory=list)
     """One follower for each shard of the active layout."""
     statistics: Statistics = field(default_factory=Statistics)
+    losses: Losses | None = None
+    """The last hour's losses, if the archive has counted them."""
     archive_progress: Progress | None = None
     """None until the archive has been polled."""
     workers: int | None = None
@@ -162,6 +168,7 @@ class Monitor:
             group.create_task(self._poll_archive())
             if self.transport:
                 group.create_task(self._follow_broker(self.transport))
+                group.create_task(self._poll_losses())
 
     async def _follow_broker(self, transport: Transport) -> None:
         failures = 1
@@ -298,6 +305,28 @@ class Monitor:
     def _record_archive_error(self, error: str) -> None:
         self.statistics = Statistics(error)
         self.archive_progress = Progress(None, 0, error)
+
+    async def _poll_losses(self) -> None:
+        """Count the losses separately from the statistics.
+
+        After a large incident, counting can take many seconds. In `_poll_archive`, that would delay
+        the other figures, and make a working archive look unavailable.
+        """
+        loop = asyncio.get_running_loop()
+        while True:
+            if self._seconds_until_idle() <= 0:
+                self.losses = None
+                await self._wait_for_viewer()
+            started = loop.time()
+            try:
+                self.losses = await query(self.archive, partial(count_losses, now=self.clock.now()))
+            except ApiError:
+                # The overview then has no count, and the list to which it links shows the error.
+                self.losses = None
+                await asyncio.sleep(POLL_SECONDS)
+            else:
+                rest = REST_FACTOR * (loop.time() - started)
+                await asyncio.sleep(max(POLL_SECONDS, min(rest, MAX_REST_SECONDS)))
 
     async def _poll_queues(self, connection: Connection) -> None:
         while True:

@@ -91,4 +91,8 @@ export const formatNumber = (number) => (number === null ? NO_VALUE : number.toL
 /** Return "1 seat" or "2 seats". */
 export const pluralize = (count, noun) => `${formatNumber(count)} ${noun}${count === 1 ? "" : "s"}`;
 
+/** Divide a number of turns at fault into the certain and the possible ones. */
+export const formatCertainty = (total, certain) =>
+  `${formatNumber(certain)} certain, ${formatNumber(total - certain)} possible`;
+
 export const sum = (numbers) => numbers.reduce((total, number) => total + number, 0);

@@ -1,4 +1,4 @@
-/* The Overview page: status, waiting players, decisions, shards, outages and holds. */
+/* The Overview page: status, turns at fault, waiting players, decisions, shards, outages and holds. */
 
 import { get } from "./api.js";
 import {
@@ -12,15 +12,17 @@ import {
 } from "./components.js";
 import { syncClock } from "./countdown.js";
 import { DecisionsChart } from "./decisions.js";
-import { byId, el, printable, setText, updateChildren } from "./dom.js";
+import { byId, el, printable, setAttribute, setText, updateChildren } from "./dom.js";
 import {
   MAX_LAG_SECONDS,
   NO_VALUE,
+  formatCertainty,
   formatDateTime,
   formatDuration,
   formatMinute,
   formatNumber,
   formatTime,
+  pluralize,
   sum,
 } from "./format.js";
 import { View } from "./live.js";
@@ -96,6 +98,7 @@ function showOverview(overview) {
   const isComplete = isCurrent(overview) && shards.every(isActive);
   const emptyText = isCurrent(overview) ? "None" : "No data";
   showFigures(overview, shards, isComplete);
+  showLosses(overview.at_fault, isComplete && !overview.archive_error);
   showSeats(overview, isComplete);
   showUnconfirmed(overview.unconfirmed);
   showDecisions(overview.decisions);
@@ -134,6 +137,16 @@ function showFigures(overview, shards, isComplete) {
     el("li", {}, renderState(state), el("strong", {}, ` ${formatCount(count)}`)),
   );
   updateChildren(byId("states"), stateCounts);
+}
+
+/** Change the link in place, because replacing it would take the focus away from it. */
+function showLosses({ since, total, certain }, isComplete) {
+  let count = isComplete && total === 0 ? "None so far" : "No data";
+  if (total > 0) count = `${pluralize(total, "turn")}: ${formatCertainty(total, certain)}`;
+  setText(byId("losses"), count);
+  byId("losses").classList.toggle("error-text", total > 0);
+  const query = new URLSearchParams({ at_fault: "1", since: since.slice(0, 16).replace("T", " ") });
+  setAttribute(byId("losses-link"), "href", `/turn?${query}`);
 }
 
 function showSeats({ seats, omitted_seats: omitted }, isComplete) {

@@ -15,7 +15,7 @@ import {
 } from "./components.js";
 import { syncClock } from "./countdown.js";
 import { byId, el, printable, setText, showIfChanged, updateChildren } from "./dom.js";
-import { ERASED, formatDateTime, formatNumber, pluralize } from "./format.js";
+import { ERASED, formatCertainty, formatDateTime, formatNumber, pluralize } from "./format.js";
 import { fillForm, keepEarlyEdits, onSubmit, readForm } from "./forms.js";
 import { View } from "./live.js";
 import { initPage } from "./page.js";
@@ -78,25 +78,31 @@ function showLatestDecisions(page) {
 }
 
 function showMatches(page, query) {
-  const title = countMatches(page);
-  const hasIds = ["q", ...ID_PARAMETERS].some((name) => query.get(name));
-  const empty = page.is_complete
-    ? renderNotice("info", "No match", hasIds ? [EXACT_IDS] : [])
-    : renderNotice("warning", "Not known yet", [NOT_CURRENT]);
+  const title = countMatches(page, query);
   const pagination = renderPagination(query, page.next_cursor);
   const stillOpen =
     page.still_open && renderNotice("warning", "Some turns ended later", [page.still_open]);
-  const notice = [stillOpen, page.turns.length === 0 && empty];
+  const notice = [stillOpen, page.turns.length === 0 && renderEmpty(page, query)];
   const download = page.turns.length > 0 && page.total !== null && renderDownload(query);
   showList({ ...page, title, notice, pagination: [pagination, download] });
   announce(title);
 }
 
-function countMatches({ total, certain, is_complete: isComplete }) {
+/** Explain an empty list, unless one of the page's warnings does. */
+function renderEmpty(page, query) {
+  if (!page.is_current) return renderNotice("warning", "Not known yet", [NOT_CURRENT]);
+  if (!page.is_complete || page.still_open) return null;
+  const hasIds = ["q", ...ID_PARAMETERS].some((name) => query.get(name));
+  return renderNotice("info", "No match", hasIds ? [EXACT_IDS] : []);
+}
+
+function countMatches({ total, certain, is_complete: isComplete }, query) {
   if (total === null) return `More than ${formatNumber(MAX_COUNT)} turns found`;
-  const found = `${pluralize(total, "turn")} found${isComplete ? "" : " so far"}`;
+  // During an incident, a list of losses without an end grows as the held turns end.
+  const mayGrow = !isComplete || (query.get("at_fault") && !query.get("until"));
+  const found = `${pluralize(total, "turn")} found${mayGrow ? " so far" : ""}`;
   if (typeof certain !== "number" || total === 0) return found;
-  return `${found}: ${formatNumber(certain)} certain, ${formatNumber(total - certain)} possible`;
+  return `${found}: ${formatCertainty(total, certain)}`;
 }
 
 function renderDownload(query) {

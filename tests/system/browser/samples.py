@@ -73,6 +73,7 @@ class Dataset:
             "seats": [{**seat, "as_of": timestamp(last_tick)} for seat in self.seats],
             "omitted_seats": self.omitted_seats,
             "unconfirmed": {"total": 0, "turns": []},
+            "at_fault": {"since": timestamp(first_minute), "total": 3, "certain": 1},
             "recent": {"minutes": 10, "decisions": 20, "late": 0},
             "decisions": {
                 "since": timestamp(now - timedelta(hours=self.hours)) if self.hours else None,

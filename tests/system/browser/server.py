@@ -129,6 +129,7 @@ class StubServer:
             "coverage": samples.COVERAGE,
             "next_cursor": None,
             "still_open": None,
+            "is_current": True,
             "is_complete": True,
         }
         if text == "many":

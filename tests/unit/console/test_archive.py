@@ -9,13 +9,17 @@ import pytest
 from actors.archive.chain import Record, append, scan
 from actors.archive.database import Archive
 from actors.archive.queries import TurnFilter, coverage
-from actors.archive.schema import Kind, records, state
-from actors.console.archive import HOUR, MINUTE, query, read_statistics
-from statecharts.base.time import to_rfc3339
+from actors.archive.schema import Kind, records, state, stories
+from actors.console.archive import HOUR, MINUTE, count_losses, query, read_statistics
+from statecharts.base.time import SECOND, to_rfc3339
 from tests.support.archiver import new_archive
+from tests.support.audit import archived
 from tests.support.console.client import Client, in_state, running_console
+from tests.support.faults import LOST_CALL
 from tests.support.postgres import Postgres
 from tests.support.stories import find_turns, to_record
+from tests.support.timelines import START, play_at_table, play_with_handovers
+from tests.support.turn_events import join, start
 from tests.support.workers import WorkerHarness
 
 
@@ -36,6 +40,26 @@ def test_statistics_cover_the_last_hour(archive_url: str) -> None:
     assert [*map(tuple, stats.decisions)] == [(now // MINUTE - 1, "r", 2, 1, 1_001)]
     assert (stats.since, stats.error, stale.since) == (now - HOUR, None, None)
     assert to_rfc3339(now) in str(stale.error)
+
+
+def test_last_hours_losses_are_counted(archive_url: str) -> None:
+    gone = play_at_table("gone", [join(-30), start(0)])
+    with archived(archive_url, play_with_handovers(*LOST_CALL), gone) as db:
+        assert count_losses(db, START + HOUR + 30 * SECOND) == (START, 2, 1)
+        assert count_losses(db, START + HOUR + MINUTE) == (START + MINUTE, 1, 1)
+
+
+async def test_overview_has_no_count_of_losses_during_the_backfill(
+    harness: WorkerHarness, console: Client
+) -> None:
+    await harness.start_turn(connected=False)
+    await harness.advance(45)
+    await console.update_archive()
+    await console.wait_for(lambda view: view["at_fault"]["total"] == 1)
+    with new_archive(console.monitor.archive.name) as archive, archive.write() as db:
+        db.execute(stories.delete())
+    data = await console.wait_for(lambda view: view["at_fault"]["total"] is None)
+    assert (data["archive_error"], data["decisions"]["total"]) == (None, 1)
 
 
 def moved_deadline(table_id: str, at: int) -> Record:

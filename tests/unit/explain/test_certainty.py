@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 import sqlalchemy as sa
 
-from actors.archive import queries
+from actors.archive import queries, turns
 from actors.archive.database import Archive
 from actors.archive.queries import TurnFilter
 from actors.archive.schema import state
@@ -16,6 +16,7 @@ from actors.contract.audit import GapData
 from statecharts.base.time import SECOND, to_rfc3339
 from tests.support.audit import archived
 from tests.support.cli import invoke
+from tests.support.clock import VirtualClock
 from tests.support.faults import LOST_CALL, TIMED_OUT, crash_gateway
 from tests.support.holds import CONNECTED, LATE_HOLD, SPARE, held_turn
 from tests.support.recorded import RecordedShard
@@ -312,6 +313,9 @@ def test_total_counts_the_certainty_that_a_late_report_adds(archive_url):
         ("--since 2026-03-01T20:00Z --until 2026-03-01T20:46Z", 2, 2),
         ("--since 2026-03-01T20:20Z --until 2026-03-01T22:00Z", 0, 2),
         ("--since 2026-03-01T20:00Z", 2, 2),
+        # One turn is open from 20:15:00 to 20:15:23, and another from 20:15:40 to 20:16:03.
+        ("--since 2026-03-01T20:00Z --until 2026-03-01T20:15:20Z", 0, 2),
+        ("--since 2026-03-01T20:00Z --until 2026-03-01T20:16:00Z", 1, 0),
     ],
 )
 def test_list_that_may_lack_turns_is_a_failure(tmp_path, monkeypatch, options, lines, status):
@@ -320,21 +324,100 @@ def test_list_that_may_lack_turns_is_a_failure(tmp_path, monkeypatch, options, l
     with archived(
         path, play_with_handovers(*LOST_CALL), play_at_table("gone", [join(-30), start(0)])
     ):
-        covered = {"covered_since": START - 900 * SECOND, "covered_until": START + 2700 * SECOND}
-    with Archive(path, writable=True) as archive, archive.write() as db:
-        db.execute(state.update().values(covered))
+        pass
+    set_coverage(path, START - 900 * SECOND, START + 2700 * SECOND)
     result = invoke("explain", "--at-fault", *options.split(), "--archive", str(path))
     assert (len(result.stdout.splitlines()), result.exit_code) == (lines, status)
     assert ("may lack turns" in result.stderr) == (status == 2)
+    assert ("no turn was lost" in result.stderr) == (status == 1)
 
 
-@pytest.mark.parametrize(("since", "until", "is_whole"), [(0, 9, 1), (0, 11, 0), (21, 30, 1)])
+@pytest.mark.parametrize(
+    ("options", "lag", "lines", "status"),
+    [
+        ("--turn again", 5, 1, 0),
+        ("--since 2026-01-01T00:00Z", 5, 1, 0),
+        ("--since 2026-03-01T20:00Z", 5, 1, 0),
+        ("--since 2026-03-01T20:20Z", 5, 0, 1),
+        ("--since 2026-03-01T20:00Z", 30, 1, 2),
+        ("--since 2026-03-01T20:20Z", 30, 0, 2),
+    ],
+)
+def test_list_without_an_end_needs_only_a_current_archive(
+    tmp_path, monkeypatch, options, lag, lines, status
+):
+    path = tmp_path / "a.db"
+    end = START + 600 * SECOND
+    with archived(path, play_with_handovers(*LOST_CALL)):
+        pass
+    set_coverage(path, START - 900 * SECOND, end)
+    clock = VirtualClock(end + lag * SECOND)
+    monkeypatch.setattr("actors.cli.explain.SystemClock", lambda: clock)
+    result = invoke("explain", "--at-fault", *options.split(), "--archive", str(path))
+    assert (len(result.stdout.splitlines()), result.exit_code) == (lines, status)
+    assert "or wait" not in result.stderr
+
+
+def set_coverage(url, since, until):
+    with Archive(url, writable=True) as archive, archive.write() as db:
+        db.execute(state.update().values(covered_since=since, covered_until=until))
+
+
+@pytest.mark.parametrize(("seconds", "total"), [(24, 0), (27, 1)])
+def test_decision_is_no_loss_while_its_confirmation_may_be_on_its_way(tmp_path, seconds, total):
+    path = tmp_path / "a.db"
+    with archived(path, play_at_table("t1", [join(-30), start(0)])):
+        pass
+    set_coverage(path, START, START + seconds * SECOND)
+    with Archive(path) as archive, archive.read() as db:
+        assert queries.tally_turns(db, TurnFilter(), at_fault=True).total == total
+
+
+def test_report_that_arrives_after_the_period_lists_its_turn(tmp_path):
+    decided_at_23_reported_at_30 = join(-30), start(0), CONFIRMED, close(19.5, 30)
+    period = TurnFilter(since=START, until=START + 25 * SECOND)
+    with archived(tmp_path / "a.db", play_with_handovers(*decided_at_23_reported_at_30)) as db:
+        found = queries.find_losses(db, period, 10).turns
+    assert [turn.story.loss.cause for turn in found] == ["late-report"]
+
+
+def test_long_list_is_read_in_batches(archive_url, monkeypatch):
+    drivers = [
+        play_at_table(f"t{number}", [join(-30), start(number), close(19.5 + number, 40)])
+        for number in range(5)
+    ]
+    with archived(archive_url, *drivers):
+        pass
+    sizes = []
+
+    def load_turns(db, keys):
+        sizes.append(len(keys))
+        return turns.load_turns(db, keys)
+
+    monkeypatch.setattr(queries, "BATCH_SIZE", 2)
+    monkeypatch.setattr(queries, "load_turns", load_turns)
+    command = "explain", "--at-fault", "--player", "p9", "--archive", archive_url
+    result = invoke(*command)
+    assert re.findall(r" (t\d)/", result.stdout) == ["t0", "t1", "t2", "t3", "t4"]
+    assert (result.exit_code, max(sizes)) == (0, 2)
+    assert re.findall(r" (t\d)/", invoke(*command, "--limit", "3").stdout) == ["t2", "t3", "t4"]
+
+
+@pytest.mark.parametrize(
+    ("since", "until", "is_whole"),
+    [(0, 9, 1), (0, 11, 0), (21, 30, 1), (0, None, 0), (21, None, 1)],
+)
 def test_list_may_lack_the_turns_in_a_gap(since, until, is_whole):
     start, end = (to_rfc3339(START + seconds * SECOND) for seconds in (10, 20))
     gap = GapData(reason="retention", since=start, until=end)
     covered = queries.Coverage(START, START + 3600 * SECOND, [gap], 0, None)
-    period = TurnFilter(since=START + since * SECOND, until=START + until * SECOND)
-    assert bool(list(covered.describe_omissions(period))) != is_whole
+    period = TurnFilter(since=START + since * SECOND, until=until and START + until * SECOND)
+    assert bool(list(covered.describe_omissions(period, covered.until))) != is_whole
+
+
+def test_list_without_an_end_may_lack_pruned_turns():
+    covered = queries.Coverage(START, START + 3600 * SECOND, [], 0, START + SECOND)
+    assert list(covered.describe_omissions(TurnFilter(since=START), covered.until))
 
 
 def test_list_reads_only_its_index(tmp_path):
