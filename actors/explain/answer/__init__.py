@@ -57,7 +57,7 @@ def explain_sentences(
 
     headline, *ending_details = [
         *outcome.describe_replay(story),
-        *outcome.describe_ending(story),
+        *outcome.describe_ending(story, is_simulated=is_simulated),
     ]
     sentences = [headline]
     sentences += outcome.describe_reused_ids(story)

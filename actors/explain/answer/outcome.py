@@ -114,8 +114,11 @@ def _format_action(link: EarlierTurn | Replay) -> str:
     return f"{action} at {format_time_of_day(link.ended_at or '')}"
 
 
-def describe_ending(story: Story) -> Iterator[str]:
-    """State what happened at the table. If the decision was different, state the decision too."""
+def describe_ending(story: Story, *, is_simulated: bool = False) -> Iterator[str]:
+    """State what happened at the table. If the decision was different, state the decision too.
+
+    A simulation has no engine to confirm a decision, so the decision stands unless it is replaced.
+    """
     ending = story.ending
     decision = ending.decision
     if decision is None or (ending.is_shadow and ending.is_before_decision):
@@ -125,14 +128,17 @@ def describe_ending(story: Story) -> Iterator[str]:
     action = decision.action
     card = _format_card(decision)
     deadline = format_time_of_day(decision.deadline)
-    reason = _format_reason(story, decision)
+    reason = _format_reason(story, decision, is_simulated=is_simulated)
+    is_unanswered = is_simulated and ending.how is How.NO_ACTION and not ending.is_before_decision
     if ending.how is How.APPLIED and not story.timeline.replay:
         yield from _describe_applied(ending, decision, reason)
     elif ending.is_shadow:
         yield _describe_closing(ending)
         yield f"The policy would have decided ({action}{card}) at {deadline} because {reason}."
-    elif ending.how in {How.UNCONFIRMED, How.APPLIED}:
+    elif ending.how in {How.UNCONFIRMED, How.APPLIED} or is_unanswered:
         yield f"Decided to {_INFINITIVES.get(action, action)}{card} at {deadline}: {reason}."
+        if ending.by == Trigger.TURN_CANCELLED:
+            yield f"The engine cancelled the turn at {format_time_of_day(ending.at)}."
     else:
         yield _describe_closing(ending)
         if ending.is_action or ending.is_before_decision:
@@ -140,6 +146,8 @@ def describe_ending(story: Story) -> Iterator[str]:
         if ending.is_before_decision:
             reason = "that report had not arrived"
         fate = _FATES.get(ending.how, ", and was not applied")
+        if is_simulated and ending.how is How.NO_ACTION:
+            fate = ""
         yield f"The decision ({action}{card}) was made at {deadline} because {reason}{fate}."
 
 
@@ -228,7 +236,7 @@ def describe_reused_ids(story: Story) -> Iterator[str]:
         yield f"Another turn with the same ids started at {start}."
 
 
-def _format_reason(story: Story, decision: Decision) -> str:
+def _format_reason(story: Story, decision: Decision, *, is_simulated: bool) -> str:
     rule = decision.rule
     if rule in _GRACE_RULES and not story.had_grace_period:
         return "the extra time ran out"
@@ -237,8 +245,9 @@ def _format_reason(story: Story, decision: Decision) -> str:
         return "time ran out, and this was the rightmost card, which the player had also selected"
     if rule == Rule.RIGHTMOST_CARD and story.unmatched_choice:
         return "time ran out with no valid selection, and this was the rightmost card"
-    if story.fault and rule in _RULES_THAT_BLAME:
-        return _format_blameless_reason(story.fault)
+    fault = None if is_simulated and story.fault == Fault(UNCONFIRMED) else story.fault
+    if fault and rule in _RULES_THAT_BLAME:
+        return _format_blameless_reason(fault)
     if rule not in _REASONS:
         return f"rule {rule} applied"
     loss = story.connection.last_loss
