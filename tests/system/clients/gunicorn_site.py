@@ -53,7 +53,7 @@ class Game:
         )
 
     def is_legal(self, action: str, data: object) -> bool:
-        return action == "call" or (action == "raise" and data == "300")
+        return action == "call" or (action == "raise" and int(data or 0) == 300)
 
     def play(self, _event: object, _: object, used_ms: int) -> None:
         if FAIL_PLAY.exists():

@@ -219,10 +219,12 @@ async def test_step_that_another_engine_has_saved_is_not_played(room: Room) -> N
 
 async def test_only_checked_data_is_saved(room: Room) -> None:
     player = await room.sit()
-    player.click(await player.open_turn(), "call garbage")
+    player.click(await player.open_turn(), "call 7")
     await player.read("deadline h1.1")
-    player.click("h1.1", "raise garbage")
-    player.click("h1.1", "raise 300")
+    for size in ("garbage", "3²", "9" * 5000, "-300", "7"):
+        player.click("h1.1", f"raise {size}")
+    # Python reads these full-width digits as 300, but PostgreSQL would refuse them as text.
+    player.click("h1.1", "raise \uff13\uff10\uff10")
     await player.read("deadline h1.2")
     assert room.column("SELECT amount FROM actions ORDER BY step") == [None, 300]
 

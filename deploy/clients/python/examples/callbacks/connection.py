@@ -6,10 +6,14 @@ The app replaces its open turns with the list in the message `turns`.
 """
 
 import json
+import re
 from collections.abc import Callable
 from dataclasses import dataclass
 
 from seatwarden_client import Engine, Gateway, Session, sync
+
+SIZE = re.compile(r"\d{1,18}")
+"""A whole number of chips or cents that fits in 64 bits."""
 
 
 @dataclass(eq=False)
@@ -52,8 +56,10 @@ class Connection:
                 self.session.pong()
             case [self.table_id, step, action]:  # In a discard, also pass a `card`.
                 self.engine.click(self.table_id, self.player_id, step, action)
-            case [self.table_id, step, action, size]:  # Your `is_legal` must check this text.
-                self.engine.click(self.table_id, self.player_id, step, action, data=size)
+            case [self.table_id, step, action, size] if SIZE.fullmatch(size):
+                # Pass a number, whose range your `is_legal` must check. Python accepts digits that
+                # PostgreSQL refuses, so the text could pass that check and then fail every save.
+                self.engine.click(self.table_id, self.player_id, step, action, data=int(size))
 
     def on_close(self, *, reason: str | None = None) -> None:
         """Report the disconnect. The turn stays open, so that the player can return."""
