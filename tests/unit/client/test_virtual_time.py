@@ -126,21 +126,49 @@ async def test_blocking_client(virtual_seatwarden):
     with sync.Engine(virtual_seatwarden.amqp_url):
         pass
 
-@pytest.mark.asyncio(loop_scope="session")
-async def test_shared_loop(virtual_seatwarden):
-    async with Engine(virtual_seatwarden.amqp_url):
-        await asyncio.Event().wait()
+async def test_stop_in_another_loop(virtual_seatwarden):
+    await asyncio.to_thread(asyncio.run, virtual_seatwarden.stop())
+"""
+SHARED_LOOP_TESTS = """
+import pytest, pytest_asyncio
+from seatwarden_client import Engine
 
-@pytest.mark.asyncio(loop_scope="session")
-async def test_stop_in_a_shared_loop(virtual_seatwarden):
-    await virtual_seatwarden.stop()
+@pytest_asyncio.fixture(loop_scope="function")
+async def room(virtual_seatwarden):
+    async with Engine(virtual_seatwarden.amqp_url):
+        yield
+
+@pytest.mark.asyncio(loop_scope="module")
+async def test_shared_by_its_marker(room):
+    pass
+
+@pytest.mark.asyncio(scope="module")
+async def test_shared_by_an_old_marker(room):
+    pass
+
+@pytest.mark.asyncio
+async def test_shared_by_the_configuration(room):
+    pass
+
+@pytest.mark.asyncio(loop_scope="function")
+async def test_own_loop(room):
+    pass
 """
 OLD_PYTEST_ASYNCIO = """
 import pytest_asyncio
 fixture = pytest_asyncio.fixture
 pytest_asyncio.fixture = lambda function=None, *, scope="function": fixture(function, scope=scope)
+
+import pytest, sys
+getini = pytest.Config.getini
+def get_old_ini(config, name):
+    caller = sys._getframe(1).f_globals["__name__"]
+    if name == "asyncio_default_test_loop_scope" and caller.startswith("seatwarden_client"):
+        raise ValueError(f"unknown configuration value: {name!r}")
+    return getini(config, name)
+pytest.Config.getini = get_old_ini
 """
-"""Removes the argument `loop_scope`, which pytest-asyncio 0.23 does not have."""
+"""Removes an argument and an option that pytest-asyncio 0.23 does not have."""
 
 
 def run_pytest(folder, setup="", tests=FAILING_TESTS):
@@ -161,15 +189,25 @@ def test_example_of_the_guide(tmp_path, setup):
 @pytest.mark.extended
 def test_tests_that_cannot_succeed_fail_with_the_reason(tmp_path):
     output = run_pytest(tmp_path)
-    assert "5 failed in" in output
+    assert "4 failed in" in output
     assert "still waiting after 20 seconds of virtual time" in output
     assert "the endless wait" in output
     assert "virtual time stood still" in output
-    assert output.count("Failed: a client or the service was used outside") >= 3
+    assert output.count("Failed: a client or the service was used outside") >= 2
+
+
+@pytest.mark.extended
+def test_shared_loop_is_refused_even_if_only_a_fixture_uses_the_clients(tmp_path):
+    (tmp_path / "pytest.ini").write_text("[pytest]\nasyncio_default_test_loop_scope = session")
+    output = run_pytest(tmp_path, tests=SHARED_LOOP_TESTS)
+    assert "1 passed" in output
+    assert "3 errors in" in output
+    assert "ERROR test_room.py::test_own_loop" not in output
+    assert output.count("needs a test with its own event loop") >= 3
 
 
 @pytest.mark.extended
 def test_without_the_service_the_fixture_says_what_to_install(tmp_path):
     output = run_pytest(tmp_path, "import sys; sys.modules.update(actors=None, statecharts=None)")
-    assert "5 errors in" in output
+    assert "4 errors in" in output
     assert "pip install 'path/to/seatwarden[testing]'" in output

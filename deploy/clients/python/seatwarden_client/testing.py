@@ -147,6 +147,13 @@ async def virtual_seatwarden(request: pytest.FixtureRequest) -> AsyncIterator[Vi
         ) from None
     if not isinstance(asyncio.get_running_loop(), asyncio.BaseEventLoop):
         pytest.fail("virtual_seatwarden needs asyncio's own event loop", pytrace=False)
+    if _shares_loop(request.node):
+        # The service would stand still during the test, which would wait for it in real time.
+        pytest.fail(
+            "virtual_seatwarden needs a test with its own event loop. Mark the test with"
+            " @pytest.mark.asyncio(loop_scope='function')",
+            pytrace=False,
+        )
 
     options = _read_marker(request.node, "limit_seconds")
     root = request.config.rootpath
@@ -162,6 +169,18 @@ async def virtual_seatwarden(request: pytest.FixtureRequest) -> AsyncIterator[Vi
     with _collect_failed_assertions(request.node):
         async with serve(policy, policies, limit_seconds, obstacles.append) as service:
             yield service
+
+
+def _shares_loop(item: pytest.Item) -> bool:
+    """Return whether pytest-asyncio will run a test in an event loop that other tests use too."""
+    marker = item.get_closest_marker("asyncio")
+    if marker is None:
+        return False
+    default = "function"
+    with suppress(ValueError):  # Before version 0.26, pytest-asyncio has no such option.
+        default = item.config.getini("asyncio_default_test_loop_scope")
+    scope: str = marker.kwargs.get("loop_scope") or marker.kwargs.get("scope") or default
+    return scope != "function"
 
 
 def _read_marker(item: pytest.Item, option: str) -> dict[str, Any]:
