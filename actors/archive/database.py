@@ -428,6 +428,10 @@ def _find_option_error(engine: sa.Engine) -> str | None:
     _, options = engine.dialect.create_connect_args(engine.url)
     options = {name: value for name, value in options.items() if name not in _PSYCOPG_OPTIONS}
     nowhere = {"host": os.devnull, "hostaddr": "", "port": ""}
+    # libpq refuses to require GSSAPI on a local socket. The environment or a service file may
+    # require it too, so keep only another value from the URL, which still needs checking.
+    if options.get("gssencmode", "require") == "require":
+        nowhere["gssencmode"] = "disable"
     try:
         psycopg.conninfo.timeout_from_conninfo(options)
         conninfo = psycopg.conninfo.make_conninfo(**options | nowhere)

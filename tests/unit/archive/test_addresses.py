@@ -28,6 +28,8 @@ from tests.support.cli import invoke
         ("postgresql://writer:s3cret@127.0.0.1:1/room?sslmode=required", '"required"'),
         ("postgresql://writer:s3cret@127.0.0.1:1/room?target_session_attrs=master", '"master"'),
         ("postgresql://writer:s3cret@127.0.0.1:1/room?connect_timeout=5s", "connect_timeout"),
+        ("postgresql://127.0.0.1:1/room?gssencmode=required", '"required"'),
+        ("postgresql://127.0.0.1:1/room?gssencmode=require&sslmode=on", '"on"'),
         ("postgresql://127.0.0.1:1/room?service=misspelt", '"misspelt"'),
     ],
 )
@@ -56,6 +58,8 @@ def test_unusual_path_is_a_file(path: str) -> None:
         "postgresql://?service=archive",
         "postgresql://w:a@/room?host=db-1:5432&host=db-2:5432",
         "postgresql://w:a@db/room?sslmode=verify-full&sslrootcert=ca.pem",
+        "postgresql://w@db/room?gssencmode=require",
+        "postgresql://?service=kerberos",
         "postgresql://w:a@db/room?target_session_attrs=any&hostaddr=127.0.0.1&prepare_threshold=0",
     ],
 )
@@ -63,10 +67,20 @@ def test_suggested_urls_are_accepted(
     url: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     services = tmp_path / "pg_service.conf"
-    services.write_text("[archive]\nhost=db-1,db-2\nport=5432,5433\n")
+    services.write_text(
+        "[archive]\nhost=db-1,db-2\nport=5432,5433\n[kerberos]\nhost=db\ngssencmode=require\n"
+    )
     monkeypatch.setenv("PGSERVICEFILE", str(services))
     with Archive(url) as archive:
         assert archive.path is None
+
+
+@pytest.mark.parametrize("options", ["gssencmode=require", "sslmode=require"])
+def test_check_of_the_options_does_not_change_them(options, monkeypatch):
+    monkeypatch.setenv("PGGSSENCMODE", "require")
+    with Archive(f"postgresql://w@db/room?{options}") as archive:
+        expected = "require" if "gssencmode" in options else None
+        assert archive.engine.url.query.get("gssencmode") == expected
 
 
 def test_name_that_resembles_a_comment_can_be_written_as_a_url() -> None:
