@@ -24,12 +24,22 @@ def check(url: str, timeout: int = 60) -> Finding:
     return finding
 
 
-@pytest.mark.parametrize(("lag", "level"), [(0, "ok"), (300, "warning"), (None, "warning")])
-def test_stale_archive(archive_url: str, lag: int | None, level: str) -> None:
+@pytest.mark.parametrize(
+    ("lag", "level"), [(0, "ok"), (300, "warning"), (3601, "error"), (None, "error")]
+)
+def test_stale_archive(archive_url, lag, level, monkeypatch):
+    monkeypatch.setattr("actors.admin.archive.START_SECONDS", 0)
     with new_archive(archive_url) as archive, archive.write() as db:
         until = None if lag is None else SystemClock().now() - lag * SECOND
         db.execute(state.update().values(covered_until=until))
     assert check(archive_url).level == level
+
+
+def test_archiver_that_has_just_started_is_no_error(archive_url, monkeypatch):
+    ends = iter([None, None, SystemClock().now()])
+    monkeypatch.setattr("actors.admin.archive.START_SECONDS", 600)
+    monkeypatch.setattr("actors.admin.archive._read_covered_until", lambda _: next(ends))
+    assert check(archive_url).level == "ok"
 
 
 def test_missing_archive(tmp_path: Path) -> None:
