@@ -18,10 +18,14 @@ from pathlib import Path
 
 import psycopg
 import pytest
+from typer.testing import Result
 
 from actors.archive.database import Archive
 from actors.broker.node import LOCALHOST
+from tests.support.audit import archived
+from tests.support.cli import invoke
 from tests.support.postgres import Postgres
+from tests.support.timelines import FOLDED, play
 from tests.support.tools import TIMEOUT_SECONDS, require_linux, require_program, run_tool
 from tests.system.deployment.broker import generate_passwords
 from tests.system.deployment.files import DEPLOY, copy_deploy
@@ -59,6 +63,7 @@ exec env "$@"
 """
 """Runs a command, with the test's own folders in place of the machine's."""
 NOBODY = 65534
+ROLES = ("archive_owner", "archive_writer", "archive_reader")
 DAMAGE: dict[str, Callable[[Path], object]] = {
     "missing": Path.unlink,
     "empty": lambda file: os.truncate(file, 0),
@@ -214,7 +219,7 @@ def test_postgresql_is_restored_despite_another_session(
     assert database.list_players() == ["old"]
 
 
-def test_postgresql_is_rolled_back_on_a_machine_without_a_worker(
+def test_newer_postgresql_archive_is_replaced_on_a_machine_without_a_worker(
     checkout: Checkout, database: Database, systemctl_log: Path
 ) -> None:
     with psycopg.connect(database.url("archive_owner")) as db:
@@ -382,7 +387,7 @@ def test_sqlite_is_restored_for_its_owner_despite_an_old_log(
     assert query(file, LIST_PLAYERS) == ["old"]
 
 
-def test_sqlite_is_rolled_back_with_systemd(
+def test_newer_sqlite_archive_is_replaced_with_systemd(
     checkout: Checkout, file: Path, systemctl_log: Path
 ) -> None:
     secrets = checkout.folder / "deploy/secrets"
@@ -413,6 +418,56 @@ def test_unfinished_restore_warns_that_the_archiver_is_stopped(fault, checkout, 
     checkout.install("sudo", f'[ "$1" = systemctl ] || {fault}')
     assert checkout.run("restore systemd sqlite") != 0
     assert "stopped" in capfd.readouterr().err
+
+
+# -- Rollbacks
+
+
+def check_rollback(checkout: Checkout, platform: str, urls: dict[str, str]) -> None:
+    """Paste the rollback's lines for a platform, at an archive that a newer release has migrated.
+
+    This release stands in for the older one. If a migration ever changes another table than
+    `stories`, it cannot run twice, and the guide needs other steps.
+    """
+
+    def run(role: str, command: str) -> Result:
+        return invoke(*command.split(), SEATWARDEN_ARCHIVE_URL=urls[role])
+
+    with archived(urls["archive_writer"], play(*FOLDED)) as db:
+        assert db.exec_driver_sql("SELECT count(*) FROM stories").scalar()
+    assert run("archive_owner", "archive erase --player p9 --reason request --yes").exit_code == 0
+    head = run("archive_reader", "archive verify").stdout
+    exported = run("archive_reader", "archive export").stdout
+    with Archive(urls["archive_owner"], writable=True) as archive, archive.write() as db:
+        db.exec_driver_sql("ALTER TABLE stories ADD COLUMN newer INTEGER")
+        db.exec_driver_sql(MIGRATE_TO_NEWER_VERSION)
+    assert "unknown schema revision" in run("archive_owner", "archive migrate").output
+
+    (block,) = (each for each in BLOCKS if "DROP TABLE stories" in each)
+    statements, *commands = block.splitlines()
+    (command,) = (each for each in commands if each.startswith(platform))
+    command = command.replace("HOST", LOCALHOST).replace(" postgres ", f" {ADMINISTRATOR} ")
+    assert checkout.run(f"{statements}\n{command}") == 0
+
+    assert run("archive_owner", "archive migrate").exit_code == 0
+    assert run("archive_reader", f"archive verify --full --head {head}").stdout == head
+    assert run("archive_reader", "archive export").stdout == exported
+    with Archive(urls["archive_writer"], writable=True) as archive, archive.write() as db:
+        db.exec_driver_sql("INSERT INTO stories (seq) VALUES (1000000)")
+
+
+@pytest.mark.parametrize("platform", ["psql", "docker"])
+@pytest.mark.variants
+def test_postgresql_is_rolled_back_without_a_restore(platform, checkout, database):
+    with psycopg.connect(database.url("archive_owner")) as db:
+        db.execute("DELETE FROM players")
+    check_rollback(checkout, platform, {role: database.url(role) for role in ROLES})
+
+
+def test_sqlite_is_rolled_back_without_a_restore(checkout, file):
+    checkout.install("sudo", SUDO)
+    query(file, "DELETE FROM players")
+    check_rollback(checkout, "sudo sqlite3", dict.fromkeys(ROLES, str(file)))
 
 
 # -- The settings
