@@ -169,9 +169,11 @@ groups:
         annotations:
           summary: No gateway reports a player, and {{ $value }} turns are waiting.
           description: >-
-            The last players were lost through a failure on your side, and nobody has got through since. Each
-            turn waits for up to 10 minutes, and costs its player nothing. Check the gateways, and the proxy,
-            load balancer and network in front of them.
+            The last players were lost together, and nobody has got through since. Each turn waits for up to
+            10 minutes, and costs its player nothing. Check the gateways, their links to the engines, and the
+            proxy, load balancer and network in front of them. In a nearly empty room, the cause can be
+            harmless: the last players left together, or shared a network that failed, or did not return after
+            a deploy.
           runbook: deploy/docs/runbooks.md#nogatewayserving
 
       - alert: HeartbeatsUnreadable
