@@ -44,16 +44,24 @@ from statecharts.policies.policy import Policies
 Event = dict[str, Any]
 _EARLIER_DEFAULT_DAYS = 1825
 _EARLIER_SEGMENT_BYTES = 256 << 20
+_LIST_LIMITS = "rabbitmqctl list_queues -p VHOST name arguments effective_policy_definition"
 
 
-def describe(active: Layout, audit: Retention) -> Iterator[str]:
-    """Yield one line per required exchange, queue and slot range."""
+def describe(active: Layout, audit: Retention, *, is_created: bool) -> Iterator[str]:
+    """Yield one line per required exchange, queue and slot range.
+
+    The settings give the audit stream's limits only until it has been created. An existing stream
+    may have other arguments, or a policy, which AMQP does not reveal.
+    """
     required = _required_topology(active, audit)
     yield pluralize(active.shards, "shard")
     for exchange in required.exchanges:
         yield f"exchange {exchange.name} (topic)"
     for queue in required.queues:
-        yield _describe_queue(queue)
+        if queue.name == AUDIT and is_created:
+            yield f"stream {AUDIT} (for its limits, run `{_LIST_LIMITS}`)"
+        else:
+            yield _describe_queue(queue)
     for shard in range(active.shards):
         yield f"slots {format_slots(active, shard)} route to {active.queue(shard)}"
 

@@ -54,7 +54,8 @@ def show(amqp_url: AmqpOption = None) -> None:
     active = run_on_broker(settings, layout.find)
     if active is None:
         typer.echo("not created yet; `seatwarden topology apply` or the first worker will create:")
-    lines = topology.describe(active or Layout(settings.shards), settings.options.audit)
+    shown = active or Layout(settings.shards)
+    lines = topology.describe(shown, settings.options.audit, is_created=active is not None)
     typer.echo("\n".join(lines))
 
 
@@ -192,9 +193,9 @@ def doctor(
 
     Run it with the workers' user and settings. It is safe in production: it publishes only probes.
 
-    A `warning` weakens a guarantee, and an `error` keeps the service from working. If no broker
-    node works, an alarm blocks publishers or a permission is refused, the later checks are omitted.
-    Fix that, and run the command again.
+    A `warning` weakens a guarantee. An `error` keeps the service from working, or can lose records.
+    If no broker node works, an alarm blocks publishers or a permission is refused, the later checks
+    are omitted. Fix that, and run the command again.
 
     The check `integration` reads the last 10 minutes of records. After a network
     failure in that time, it can misjudge whether an engine applied its decisions.

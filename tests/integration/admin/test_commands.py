@@ -2,7 +2,10 @@
 
 import asyncio
 import json
+import re
+import shlex
 from functools import partial
+from pathlib import Path
 from urllib.parse import urlsplit
 
 import pytest
@@ -17,6 +20,7 @@ from tests.conftest import Broker
 from tests.support.cli import app, invoke
 from tests.support.service import Service
 
+ROOT = Path(__file__).parents[3]
 RECREATE = "topology", "recreate", "--shards=2"
 
 
@@ -72,6 +76,36 @@ def test_audit_stream_of_an_earlier_release_stays_valid(
     settings = {**settings, "SEATWARDEN_SHARDS": "1", "SEATWARDEN_AMQP_URL": broker.url}
     assert invoke("topology", "apply", **settings).exit_code == 0
     assert invoke("topology", "check", **settings).exit_code == status
+
+
+def find_command(page: str, start: str) -> list[str]:
+    """Return the arguments of the first `rabbitmqctl` command in a page that begins so."""
+    text = (ROOT / page).read_text()
+    line, *_ = re.findall(rf"rabbitmqctl ({start} .*)", text)
+    return shlex.split(line)
+
+
+@pytest.mark.extended
+def test_limits_of_an_existing_audit_stream_come_from_the_broker(broker: Broker) -> None:
+    def run(arguments: list[str]) -> str:
+        vhost = urlsplit(broker.url).path[1:]
+        return broker.node.ctl(*(vhost if each == "seatwarden" else each for each in arguments))
+
+    declare = partial(declare_old_audit_stream, days=1825)
+    asyncio.run(with_connection(RabbitTransport(broker.url), declare))
+    run_command(broker, "topology", "apply", shards=1)
+    shown = run_command(broker, "topology", "show").stdout
+    assert "30 days" not in shown
+    listing = find_command("deploy/docs/archive.md", "list_queues")
+    assert " ".join(listing).replace("seatwarden", "VHOST") in shown
+    assert "1825D" in run(listing)
+
+    for page, gib in (("CHANGELOG.md", 64), ("deploy/docs/runbooks.md", 32)):
+        run(find_command(page, "set_policy -p seatwarden --apply-to queues audit-size"))
+        (line,) = (each for each in run(listing).splitlines() if each.startswith(AUDIT))
+        policy = line.split("\t")[-1]
+        assert "30D" in policy
+        assert str(gib << 30) in policy
 
 
 @pytest.mark.extended

@@ -168,7 +168,7 @@ async def test_concurrent_creation_agrees_on_one_layout(broker: FaultyBroker) ->
 
 
 def test_describe() -> None:
-    lines = list(topology.describe(Layout(2), Retention(365, 2)))
+    lines = list(topology.describe(Layout(2), Retention(365, 2), is_created=False))
     assert lines[0] == "2 shards"
     assert "quorum queue seatwarden.shard.1 (single active consumer)" in lines
     assert "stream seatwarden.audit (at most 2048 MiB, kept for 365 days)" in lines
