@@ -46,12 +46,15 @@ async def connect_client(url, greetings):
 @pytest.mark.parametrize("connect", [connect_service, connect_client])
 @pytest.mark.parametrize(
     ("host", "is_trusted", "greeting"),
-    [("IP:127.0.0.1", True, b"AMQP"), ("DNS:other.test", True, b""), ("IP:127.0.0.1", False, b"")],
-    ids=["valid", "another name", "another authority"],
+    [
+        pytest.param("DNS:localhost", True, b"AMQP", id="valid"),
+        pytest.param("DNS:other.test,IP:127.0.0.1", True, b"", id="another name"),
+        pytest.param("DNS:localhost", False, b"", id="another authority"),
+    ],
 )
 async def test_only_a_verified_broker_is_greeted(tmp_path, connect, host, is_trusted, greeting):
     trusted = CertificateAuthority(tmp_path / "trusted")
     signer = trusted if is_trusted else CertificateAuthority(tmp_path / "other")
     async with serve_tls(signer.sign("broker", host=host)) as (port, greetings):
-        await connect(f"amqps://127.0.0.1:{port}/?cafile={trusted.certificate}", greetings)
+        await connect(f"amqps://localhost:{port}/?cafile={trusted.certificate}", greetings)
     assert set(greetings) == {greeting}

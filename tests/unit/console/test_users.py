@@ -1,10 +1,14 @@
 """Named users from an authenticating proxy, and the log of their lookups."""
 
 from collections.abc import AsyncIterator
+from unittest.mock import Mock
 
 import pytest
+from starlette.requests import Request
 
-from actors.console.access import Proxy
+from actors.console.access import Access, Proxy
+from actors.console.errors import ApiError
+from actors.console.security import Authenticator
 from tests.support.console.client import TOKEN, Client, running_console
 from tests.support.workers import WorkerHarness
 
@@ -41,6 +45,16 @@ async def test_others_see_nothing(proxied: Client, headers: dict[str, str], code
     for path in ("/overview", "/api/turns", "/api/decisions", "/api/live"):
         response = await proxied.get(path, **headers)
         assert (response.status, response.json["error"]["code"]) == (403, code)
+
+
+def test_a_user_header_that_the_proxy_has_not_replaced_is_refused() -> None:
+    headers = [(b"authorization", f"Bearer {TOKEN}".encode()), (b"x-forwarded-user", b"ann")]
+    authenticator = Authenticator(Access("127.0.0.1", TOKEN, proxy=PROXY), Mock())
+    assert authenticator.identify(Request({"type": "http", "headers": headers})) == "ann"
+    headers.append((b"x-forwarded-user", b"eve"))
+    with pytest.raises(ApiError) as caught:
+        authenticator.identify(Request({"type": "http", "headers": headers}))
+    assert caught.value.code == "proxy-required"
 
 
 async def test_the_token_gives_no_session(proxied: Client) -> None:
