@@ -4,7 +4,7 @@ import math
 import re
 from decimal import Decimal
 from itertools import count
-from typing import Annotated, Any, Literal, Self
+from typing import Annotated, Any, Literal, NamedTuple, Self
 
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field
 
@@ -107,6 +107,13 @@ class FormStep(_Model):
     data: dict[Name, Any] = Field(default_factory=dict, max_length=16)
 
 
+class Fallback(NamedTuple):
+    """When a client's own timer ends a discard, and which card the player has selected by then."""
+
+    at: float
+    selected: str | None
+
+
 class Form(_Model):
     """One player's turn and the events during it."""
 
@@ -137,6 +144,33 @@ class Form(_Model):
         """Return the form without the player's actions and the turn's cancellations."""
         steps = [step for step in self.steps if step.type not in CLOSINGS]
         return self.model_copy(update={"steps": steps})
+
+    def find_fallback(self) -> Fallback | None:
+        """Return how a client times out the form's discard, if no policy covers it.
+
+        Returns:
+            None if the turn is no discard, ends in time, or stays paused for ever.
+        """
+        if self.kind != "discard":
+            return None
+        deadline = self.turn_seconds
+        selected = self._turn_data().get("chosen")
+        paused_at = None
+        for step in sorted(self.steps, key=lambda step: step.at):
+            if paused_at is None and step.at >= deadline:
+                break
+            if step.type in CLOSINGS:
+                return None
+            if step.type == Trigger.CARD_CHOSEN:
+                selected = self.selected_card(step)
+            elif step.type == Trigger.TURN_EXTENDED and step.at >= 0:
+                deadline += float(self._step_data(step, "steps")["seconds"])
+            elif step.type == Trigger.TABLE_PAUSED and paused_at is None:
+                paused_at = max(step.at, 0)
+            elif step.type == Trigger.TABLE_RESUMED and paused_at is not None:
+                deadline += max(step.at, 0) - paused_at
+                paused_at = None
+        return Fallback(deadline, selected) if paused_at is None else None
 
     def events(self) -> list[list[Any]]:
         """Return the form as a scenario's events, in time order.

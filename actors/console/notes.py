@@ -2,16 +2,19 @@
 
 from collections.abc import Iterator
 
-from actors.console.form import CLOSINGS, DISCARD_VARIANT, Form
+from actors.console.form import CLOSINGS, DISCARD_VARIANT, Fallback, Form
 from actors.console.views import Json
-from actors.contract.audit import TurnData
+from actors.contract.audit import NOT_COVERED, TurnData
+from actors.explain.answer import explain_sentences
 from actors.explain.ending import How
+from actors.explain.story import Story
 from actors.policy.descriptions import describe_time_bank
+from actors.policy.scenarios import Scenario
 from statecharts.base.formatting import format_duration
 from statecharts.base.states import State, Trigger
 from statecharts.base.time import MILLISECOND, from_seconds
 from statecharts.policies.fields import normalize_variant
-from statecharts.policies.policy import Policies, Policy
+from statecharts.policies.policy import CLIENTS_POLICY, Policies, Policy
 from statecharts.policies.rules import Rule
 
 FORMAT_LABELS = {"cash": "Cash game", "tournament": "Tournament"}
@@ -19,6 +22,11 @@ NEVER_RESUMED = (
     "The table is paused at {seconds:g} s and never resumed, so the turn's timers stay stopped."
     ' Add a later event "Table is resumed".'
 )
+_NOUNS: dict[str, str] = {
+    Trigger.TURN_ACTED: "action",
+    Trigger.TURN_CANCELLED: "cancellation",
+    Trigger.CARD_CHOSEN: "selection",
+}
 
 
 def explain_time_bank(run: Json, policies: Policies) -> Iterator[str]:
@@ -52,15 +60,22 @@ def explain_time_bank(run: Json, policies: Policies) -> Iterator[str]:
             yield f"{subject} ran, and {format_duration(used)} of it is charged."
 
 
-def explain_coverage(form: Form, run: Json, policy: Policy) -> Iterator[str]:
+def explain_coverage(
+    form: Form, run: Json, policy: Policy, fallback: Fallback | None
+) -> Iterator[str]:
     """Name the field to change if the policy does not cover the form's turn."""
     if run["ending"] and run["ending"]["how"] == How.UNCOVERED:
         yield (
             "seatwarden makes no decision. The client runs the turn timer of"
             f" {form.turn_seconds:g} s by itself, with no buffer, and then applies its fallback."
         )
-        if form.kind == "discard":
-            yield f"That discards the selected card, or else the rightmost one, {form.cards[-1]}."
+    if fallback and fallback.selected:
+        yield f"At {fallback.at:g} s, the client discards the selected card, {fallback.selected}."
+    elif fallback:
+        yield (
+            f"At {fallback.at:g} s, no card is selected, so the client discards the rightmost one,"
+            f" {form.cards[-1]}."
+        )
     if form.format not in policy.covers_formats:
         label = FORMAT_LABELS[policy.covers_formats[0]]
         yield f'To see the rules of {policy.name}, set the field Format to "{label}".'
@@ -73,19 +88,41 @@ def explain_coverage(form: Form, run: Json, policy: Policy) -> Iterator[str]:
             yield f"{policy.name} covers no discards, whatever the field Variant contains."
 
 
+def explain_if_uncovered(scenario: Scenario, story: Story) -> Iterator[str]:
+    """State that a scenario has turned off the policy under which a client runs uncovered turns."""
+    is_off = any(data.get("if_uncovered", CLIENTS_POLICY) is None for _, _, data in scenario.events)
+    if is_off and story.ending.uncovered in NOT_COVERED:
+        yield (
+            f'This scenario turns the policy {CLIENTS_POLICY} off, with "if_uncovered: null". The'
+            " clients use that policy for a turn that its own policy does not cover."
+        )
+
+
+def describe_result(story: Story) -> str:
+    """Return a turn's result in one line."""
+    turn = story.timeline
+    headline = explain_sentences(story, is_simulated=True)[0]
+    return f"Turn {turn.turn_id} of seat {turn.seat} at table {turn.table_id}: {headline}"
+
+
 def warn_of_turns(count: int, shown: TurnData) -> Iterator[str]:
     """Name the turn that is shown, if a scenario has several."""
     if count > 1:
         yield (
-            f"This scenario has {count} turns, and only turn {shown.turn_id} of seat {shown.seat}"
-            f" at table {shown.table_id} is shown. Expectations are checked for all turns."
+            f"Of these {count} turns, only turn {shown.turn_id} of seat {shown.seat} at table"
+            f" {shown.table_id} is shown in detail. Expectations are checked for all turns."
         )
 
 
-def warn_of_steps(form: Form, run: Json) -> Iterator[str]:
+def warn_of_steps(form: Form, run: Json, fallback: Fallback | None) -> Iterator[str]:
     """Name the form's events that came too late, or that keep the turn from ending."""
     if decision := run["decision"]:
         yield from _explain_late_steps(form, decision)
+    elif fallback:
+        ended = f"The client had already discarded at {fallback.at:g} s."
+        for step in sorted(form.steps, key=lambda step: step.at):
+            if step.type in _NOUNS and step.at >= fallback.at:
+                yield f"The {_NOUNS[step.type]} at {step.at:g} s came too late. {ended}"
     pauses = [step.at for step in form.steps if step.type == Trigger.TABLE_PAUSED]
     if run["record"] is None and pauses:
         yield NEVER_RESUMED.format(seconds=max(pauses))
@@ -97,8 +134,7 @@ def _explain_late_steps(form: Form, decision: Json) -> Iterator[str]:
     last_selection = None
     for step in sorted(form.steps, key=lambda step: step.at):
         if step.type in CLOSINGS:
-            noun = "action" if step.type == Trigger.TURN_ACTED else "cancellation"
-            yield f"The {noun} at {step.at:g} s came too late. {ended}"
+            yield f"The {_NOUNS[step.type]} at {step.at:g} s came too late. {ended}"
         elif step.type == Trigger.CARD_CHOSEN and step.at > decided_at:
             yield f"The selection at {step.at:g} s came too late. {ended}"
         elif step.type == Trigger.CARD_CHOSEN:

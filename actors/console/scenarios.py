@@ -1,6 +1,7 @@
 """The Simulator page: run a form or a scenario file on a temporary shard, without a broker."""
 
 import asyncio
+from collections import defaultdict
 from collections.abc import Callable
 from typing import Annotated
 
@@ -11,10 +12,16 @@ from actors.archive.records import read_event
 from actors.archive.turns import merge
 from actors.console.errors import ApiError
 from actors.console.form import FieldError, Form
-from actors.console.notes import explain_coverage, explain_time_bank, warn_of_steps, warn_of_turns
+from actors.console.notes import (
+    describe_result,
+    explain_coverage,
+    explain_if_uncovered,
+    explain_time_bank,
+    warn_of_steps,
+    warn_of_turns,
+)
 from actors.console.turns import NO_RECORD, describe_turn
 from actors.console.views import Json
-from actors.explain.ending import How
 from actors.explain.record import TimelineRecord, read_record
 from actors.explain.story import Story
 from actors.policy import PolicyError, documents, scenarios
@@ -34,6 +41,7 @@ MAX_EVENTS = 300
 """The most events in all the scenarios of a request together."""
 SOURCE_NAME = "the scenario"
 """Stands in for a file name in error messages."""
+_TurnKey = tuple[str | None, int | None, str]
 
 
 class _Request(BaseModel):
@@ -75,13 +83,15 @@ def _run_form(form: Form, policies: Policies) -> Json:
         raise _invalid("form.policy: This is an unknown policy. Choose one from the list.")
     policies = _with_default(policy, policies)
     definition, run, outputs = _play(form, policies)
-    notes = list(warn_of_steps(form, run))
-    if run["decision"] and form != form.without_closings():
-        # An engine applies a decision when it arrives, and refuses a later action. Sent as an
-        # event, that action would count as the engine's response to the decision.
+    is_uncovered = run["ending"] and run["ending"]["uncovered"]
+    fallback = form.find_fallback() if is_uncovered else None
+    notes = list(warn_of_steps(form, run, fallback))
+    if (run["decision"] or fallback) and form != form.without_closings():
+        # An engine applies a decision or its fallback at once, and refuses a later action. Sent as
+        # an event, that action would count as the end of the turn.
         definition, run, outputs = _play(form.without_closings(), policies)
     if run["record"]:
-        run["explanation"] += explain_coverage(form, run, policies.default)
+        run["explanation"] += explain_coverage(form, run, policies.default, fallback)
     document = {
         "policy": policy,
         "scenarios": [{**definition, **scenarios.to_expectations(outputs)}],
@@ -165,6 +175,7 @@ def _run_scenario(scenario: Scenario, policies: Policies) -> tuple[Json, list[Ou
         ],
         "decision": None,
         "notes": [],
+        "turns": [],
         "refusals": [
             {"at": elapsed(output.at), "code": output.code.value, "detail": output.detail}
             for output in outputs
@@ -179,40 +190,48 @@ def _run_scenario(scenario: Scenario, policies: Policies) -> tuple[Json, list[Ou
     first = decisions[0] if decisions else None
     if first:
         run["decision"] = {**first.data(), "at_seconds": elapsed(first.at)}
-    if record := _select_record(recorded.records, first):
-        turns = {_identify_turn(item) for item in recorded.records if isinstance(item, Timeline)}
-        run["notes"] = list(warn_of_turns(len(turns), record.data))
-        run |= describe_turn(Story(record.data), is_simulated=True)
+    stories = _read_stories(recorded.records)
+    if len(stories) > 1:
+        run["turns"] = [describe_result(story) for story in stories.values()]
+    if story := _select_story(stories, first):
+        run["notes"] = list(warn_of_turns(len(stories), story.timeline))
+        run |= describe_turn(story, is_simulated=True)
         # No engine applies a simulated decision. So omit the reply to the player, and do not show
         # the decision as unconfirmed.
         run["reply"] = None
         run["explanation"] += explain_time_bank(run, policies)
-        if run["ending"] and run["ending"]["how"] == How.UNCONFIRMED:
+        run["explanation"] += explain_if_uncovered(scenario, story)
+        if story.ending.awaited_decision and not story.ending.is_action:
             run["ending"] = None
     return run, outputs
 
 
-def _identify_turn(item: Timeline | DecisionMade) -> tuple[str | None, int | None, str]:
+def _identify_turn(item: Timeline | DecisionMade) -> _TurnKey:
     """Return a turn's key. Its id is not enough, because every seat has the same default id."""
     return item.table_id, item.seat, item.turn_id
 
 
-def _select_record(
-    audit: list[AuditRecord], decision: DecisionMade | None
-) -> TimelineRecord | None:
-    """Return the most complete record of a decision's turn, or else of the last recorded turn."""
-    timelines = [item for item in audit if isinstance(item, Timeline)]
-    if not timelines:
-        return None
-    turn = _identify_turn(decision or timelines[-1])
-
+def _read_stories(audit: list[AuditRecord]) -> dict[_TurnKey, Story]:
+    """Return the story of each turn's most complete record, in the order of the turns' starts."""
     reports = (item for item in audit if isinstance(item, LateReport | LateHold))
-    late = [read_event(report.as_json(), 0) for report in reports]
-    own = [read_record(item.as_json()) for item in timelines if _identify_turn(item) == turn]
-    merged = [merge(record, [report for _, report in late]) for record in own]
-    return max(
-        merged, key=lambda item: len(item.data.entries) + item.data.omitted_entries, default=None
-    )
+    late = [read_event(report.as_json(), 0)[1] for report in reports]
+    records = defaultdict[_TurnKey, list[TimelineRecord]](list)
+    for item in audit:
+        if isinstance(item, Timeline):
+            records[_identify_turn(item)].append(merge(read_record(item.as_json()), late))
+    stories = {key: Story(max(own, key=_count_entries).data) for key, own in records.items()}
+    return dict(sorted(stories.items(), key=lambda item: item[1].timeline.started_at))
+
+
+def _count_entries(record: TimelineRecord) -> int:
+    return len(record.data.entries) + record.data.omitted_entries
+
+
+def _select_story(stories: dict[_TurnKey, Story], decision: DecisionMade | None) -> Story | None:
+    """Return the story of a decision's turn, or else of the last turn."""
+    if decision:
+        return stories.get(_identify_turn(decision))
+    return next(reversed(stories.values()), None)
 
 
 def _invalid(*messages: str) -> ApiError:

@@ -21,9 +21,10 @@ const resultView = new View(byId("result"), {
 function showResult({ runs, scenario }) {
   setChildren(
     byId("result"),
+    runs.length > 1 && renderTotal(runs),
     readAddress().has("scenario") &&
       renderNotice("info", "This is the result of the scenario file, not of the form."),
-    runs.map((run) => renderRun(run, runs.length > 1)),
+    runs.map((run, index) => renderRun(run, runs.length > 1 && toRunId(index))),
     renderScenario(scenario),
   );
   announce("Simulation finished");
@@ -35,16 +36,47 @@ function showInvalid({ body: { errors, fields } }) {
   announce("Invalid input");
 }
 
-function renderRun(run, withName) {
+const toRunId = (index) => `scenario-${index + 1}`;
+
+/** Count the results of a file's scenarios, with a link to each one that has failed. */
+function renderTotal(runs) {
+  const count = (result) => runs.filter((run) => run.passed === result).length;
+  const figures = [`${count(true)} passed`, `${count(false)} failed`];
+  if (count(null) > 0) figures.push(`${count(null)} without expectations`);
+  let severity = count(null) > 0 ? "info" : "success";
+  if (count(false) > 0) severity = "error";
+  const links = runs.flatMap((run, index) =>
+    run.passed === false ? [el("li", {}, renderRunLink(run, toRunId(index)))] : [],
+  );
+  const total = renderNotice(severity, figures.join(", "));
+  total.id = "total";
+  if (links.length > 0) total.append(el("ul", {}, links));
+  return total;
+}
+
+function renderRunLink(run, id) {
+  const link = el("a", { href: `#${id}` }, printable(run.name) || id);
+  link.addEventListener("click", (event) => {
+    // The address's fragment holds the scenario file, so following the link would lose the result.
+    event.preventDefault();
+    byId(id).scrollIntoView();
+    byId(id).focus();
+  });
+  return link;
+}
+
+/** Render a scenario's result. With an `id`, the scenario's name is its heading. */
+function renderRun(run, id) {
   const refusals = run.refusals.map(({ at, code, detail }) => `${code} at ${at} s: ${detail}`);
   return [
-    withName && el("h3", {}, printable(run.name)),
+    id && el("h3", { id, tabindex: -1 }, printable(run.name)),
     run.passed === true && renderNotice("success", "Passed"),
     run.passed === false && renderNotice("error", "Failed", run.differences),
     refusals.length > 0 && renderNotice("warning", "Refused events", refusals),
+    run.turns.length > 0 && renderNotice("info", "Result of each turn", run.turns),
     run.notes.map((note) => renderNotice("warning", note)),
     run.record
-      ? renderTurn(run, withName ? "h4" : "h3")
+      ? renderTurn(run, id ? "h4" : "h3")
       : el("p", { class: "empty" }, "No turn was decided or closed"),
   ];
 }

@@ -273,14 +273,19 @@ scenarios:
       - [23, discard, {seat: 1, turn_id: d1, rule: rightmost-card, card: 7c}]
       - [23, discard, {seat: 3, turn_id: d3, rule: chosen-card, card: 5s}]
   # Turns that the policy does not cover.
-  - name: a tournament turn is not covered
+  - name: a tournament turn runs under timer-only, without a grace period
+    events:
+      - [0, turn.started, {format: tournament, to_call: 100, contributed: 50, pots: [150]}]
+      - [5, player.disconnected, {}]
+    decisions: [[20, fold, {rule: no-grace}]]
+  - name: with timer-only turned off, a tournament turn is not covered
     events:
       - [0, turn.started, {format: tournament, to_call: 100, contributed: 50, pots: [150], if_uncovered: null}]
       - [5, player.disconnected, {}]
     states: []
     decisions: []
     uncovered: [[0, h1-1]]
-  - name: bring-ins and draws are not covered
+  - name: with timer-only turned off, bring-ins and draws are not covered
     events:
       - [0, turn.started, {kind: bring_in, if_uncovered: null}]
       - [5, turn.started, {seat: 2, kind: draw, if_uncovered: null}]

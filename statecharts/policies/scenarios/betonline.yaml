@@ -31,7 +31,7 @@ scenarios:
       - [49, player.connected, {session_id: s2}]
     states: [[0, acting, 20], [20, disconnection_grace, 50], [49, returned, 50], [50, auto_action]]
     decisions: [[50, fold, {rule: turn-timeout}]]
-  - name: a tournament is not covered
+  - name: with timer-only turned off, a tournament is not covered
     events: [[0, turn.started, {to_call: 100, format: tournament, if_uncovered: null}]]
     uncovered: [[0, h1-1]]
     decisions: []

@@ -119,7 +119,7 @@ scenarios:
     decisions:
       - [125, fold, {rule: grace-expired, turn_id: h1-1, seat: 1}]
       - [170, fold, {rule: grace-used-up, turn_id: h2-1, seat: 2}]
-  - name: tournaments are not covered
+  - name: with timer-only turned off, tournaments are not covered
     events: [[0, turn.started, {format: tournament, to_call: 100, contributed: 50, pots: [450], if_uncovered: null}]]
     decisions: []
     uncovered: [[0, h1-1]]

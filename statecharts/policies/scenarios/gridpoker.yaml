@@ -13,7 +13,7 @@ scenarios:
       - [0, turn.started, {format: tournament, to_call: 0, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
     decisions: [[20, check, {rule: check-available}]]
-  - name: a cash game is not covered
+  - name: with timer-only turned off, a cash game is not covered
     events: [[0, turn.started, {to_call: 100, if_uncovered: null}]]
     uncovered: [[0, h1-1]]
     decisions: []

@@ -35,7 +35,7 @@ scenarios:
       - [25, turn.acted, {by: decision}]
       - [60, turn.started, {format: tournament, hand_id: h2, to_call: 0, pots: [150]}]
     decisions: [[20, fold, {rule: no-grace}], [80, check, {rule: check-available}]]
-  - name: a cash game is not covered by this policy
+  - name: with timer-only turned off, a cash game is not covered
     events: [[0, turn.started, {to_call: 100, if_uncovered: null}]]
     uncovered: [[0, h1-1]]
     decisions: []

@@ -47,7 +47,7 @@ scenarios:
   - name: connected player who times out is checked if possible
     events: [[0, turn.started, {to_call: 0, contributed: 50, pots: [450]}]]
     decisions: [[23, check, {rule: turn-timeout}]]
-  - name: a tournament is not covered by this policy
+  - name: with timer-only turned off, a tournament is not covered
     events: [[0, turn.started, {to_call: 100, format: tournament, if_uncovered: null}]]
     uncovered: [[0, h1-1]]
     decisions: []

@@ -51,7 +51,7 @@ scenarios:
       - [60, player.disconnected, {session_id: s2}]
       - [65, player.connected, {session_id: s3}]
     decisions: [[68, fold, {rule: turn-timeout}]]
-  - name: a tournament is not covered
+  - name: with timer-only turned off, a tournament is not covered
     events: [[0, turn.started, {to_call: 100, format: tournament, if_uncovered: null}]]
     uncovered: [[0, h1-1]]
     decisions: []

@@ -39,7 +39,7 @@ scenarios:
       - [80, fold, {turn_id: h2-1, rule: no-free-check}]
       - [130, fold, {turn_id: h3-1, rule: no-grace}]
     advice: []
-  - name: a cash game is not covered by this policy
+  - name: with timer-only turned off, a cash game is not covered
     events: [[0, turn.started, {to_call: 100, if_uncovered: null}]]
     uncovered: [[0, h1-1]]
     decisions: []

@@ -37,7 +37,7 @@ scenarios:
       - [0, turn.started, {to_call: 0, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
     decisions: [[50, fold, {rule: no-free-check}]]
-  - name: a tournament is not covered by this policy
+  - name: with timer-only turned off, a tournament is not covered
     events: [[0, turn.started, {to_call: 100, format: tournament, if_uncovered: null}]]
     uncovered: [[0, h1-1]]
     decisions: []

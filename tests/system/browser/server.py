@@ -175,6 +175,7 @@ class StubServer:
             "passed": None,
             "differences": [],
             "notes": [],
+            "turns": [],
             "refusals": self.refusals,
         }
         run |= describe_record(self.data.record, is_simulated=True)

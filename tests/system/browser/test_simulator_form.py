@@ -271,3 +271,26 @@ async def test_uncovered_discard_has_no_path(tab: Tab) -> None:
     await simulate(page)
     await tab.expect_text(".outcome", "left to the engine")
     await expect(page.locator("#result")).not_to_contain_text("amber")
+
+
+async def test_file_opens_on_its_total_and_links_to_each_failure(tab: Tab) -> None:
+    scenarios = """\
+scenarios:
+- {name: right, events: [[0, turn.started]], decisions: [[23, check]]}
+- {name: unchecked, events: [[0, turn.started]]}
+- name: wrong
+  events: [[0, turn.started], [1, turn.started, {seat: 2, turn_id: h1-2, to_call: 100}]]
+  decisions: [[23, check], [24, check]]
+"""
+    page = await open_form(tab)
+    await page.get_by_text("Use a scenario file").click()
+    await page.get_by_label("Scenario YAML").fill(scenarios)
+    await page.get_by_role("button", name="Run scenarios").click()
+    await tab.expect_text("#result > :first-child", "1 passed, 1 failed, 1 without expectations")
+    await expect(page.locator("#total")).to_be_in_viewport()
+    await tab.check_layout("simulator-total")
+    address = page.url
+    await page.locator("#total").get_by_role("link").click()
+    await expect(page.get_by_role("heading", name="wrong")).to_be_focused()
+    await expect(page.get_by_text("seat 2 at table t1: Decided to fold")).to_be_in_viewport()
+    assert page.url == address

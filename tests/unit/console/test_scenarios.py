@@ -181,6 +181,47 @@ scenarios:
     [note] = run["notes"]
     assert "3 turns" in note
     assert "h1-1 of seat 1 at table a" in note
+    first, second, third = run["turns"]
+    assert "table a: Decided to check at 00:00:23" in first
+    assert "table b: Decided to check at 00:00:24" in second
+    assert "table c: The player acted in time" in third
+
+
+@pytest.mark.parametrize(
+    "closing",
+    [
+        "",
+        "[30, turn.started, {hand_id: h2}]",
+        "[30, hand.ended]",
+        "[30, turn.cancelled]",
+        "[22, turn.cancelled, {arrives: 30}]",
+    ],
+)
+async def test_simulated_decision_needs_no_confirmation(closing: str) -> None:
+    events = f"[-1, player.connected], [0, turn.started], {closing}"
+    [run] = (await run_request({"scenario": f"scenarios: [{{name: a, events: [{events}]}}]"}))[
+        "runs"
+    ]
+    text = " ".join(run["explanation"] + run["turns"])
+    assert "confirm" not in text
+    assert ("cancelled" in text) == ("cancelled" in closing)
+    if "arrives" not in closing:
+        assert run["explanation"][0].endswith("the player did not act in time.")
+        assert run["ending"] is None
+
+
+@pytest.mark.parametrize(
+    ("data", "is_off"),
+    [
+        ("format: tournament, if_uncovered: null", True),
+        ("if_uncovered: null", False),
+        ("kind: discard, variant: Irish, cards: [As, Kd]", False),
+    ],
+)
+async def test_uncovered_scenario_states_that_timer_only_is_off(data: str, is_off: bool) -> None:
+    text = f"scenarios: [{{name: a, events: [[0, turn.started, {{{data}}}]]}}]"
+    [run] = (await run_request({"scenario": text}))["runs"]
+    assert ("timer-only off" in " ".join(run["explanation"])) == is_off
 
 
 async def test_failed_expectation_is_reported() -> None:
@@ -351,3 +392,50 @@ async def test_uncovered_discard_names_the_clients_fallback() -> None:
     text = " ".join(run["explanation"])
     assert "turn timer of 12 s" in text
     assert "rightmost one, 7c" in text
+
+
+async def run_uncovered_discard(steps: list[tuple[float, str]], **changes: Any) -> Any:
+    rows = [{"at": at, "type": name} for at, name in steps]
+    form = FORM | {"kind": "discard", "variant": "Irish", "steps": rows} | changes
+    [run] = (await run_request({"form": form}))["runs"]
+    return run
+
+
+@pytest.mark.parametrize(
+    ("steps", "discarded_at"),
+    [
+        ([(19, "turn.acted")], None),
+        ([(21, "turn.acted")], 20),
+        ([(21, "turn.cancelled")], 20),
+        ([(5, "table.paused"), (15, "table.resumed"), (29, "turn.acted")], None),
+        ([(5, "table.paused"), (45, "table.resumed"), (61, "turn.acted")], 60),
+        ([(-5, "table.paused"), (5, "table.resumed"), (26, "turn.acted")], 25),
+        ([(21, "table.paused"), (22, "turn.acted")], 20),
+        ([(5, "turn.extended"), (29, "turn.acted")], None),
+    ],
+)
+async def test_uncovered_discard_ends_when_the_clients_timer_does(steps, discarded_at) -> None:
+    run = await run_uncovered_discard(steps)
+    if discarded_at is None:
+        assert (run["ending"]["how"], run["notes"]) == ("player", [])
+    else:
+        assert run["ending"]["how"] == "uncovered"
+        [note] = run["notes"]
+        assert f"already discarded at {discarded_at} s" in note
+
+
+@pytest.mark.parametrize(
+    ("chosen", "steps", "card", "late"),
+    [
+        ("Kd", [], "Kd", 0),
+        ("Kd", [(5, "card.chosen")], "As", 0),
+        ("Kd", [(21, "card.chosen")], "Kd", 1),
+        (None, [(-5, "card.chosen")], "As", 0),
+        (None, [(21, "card.chosen")], "7c", 1),
+    ],
+)
+async def test_uncovered_discard_names_only_the_discarded_card(chosen, steps, card, late) -> None:
+    run = await run_uncovered_discard(steps, chosen=chosen)
+    text = " ".join(run["explanation"])
+    assert [each for each in ("As", "Kd", "7c") if f", {each}." in text] == [card]
+    assert len(run["notes"]) == late
