@@ -93,8 +93,8 @@ def explain_if_uncovered(scenario: Scenario, story: Story) -> Iterator[str]:
     is_off = any(data.get("if_uncovered", CLIENTS_POLICY) is None for _, _, data in scenario.events)
     if is_off and story.ending.uncovered in NOT_COVERED:
         yield (
-            f'This scenario turns the policy {CLIENTS_POLICY} off, with "if_uncovered: null". The'
-            " clients use that policy for a turn that its own policy does not cover."
+            f'This scenario turns the policy {CLIENTS_POLICY} off, with "if_uncovered: null". By'
+            " default, the clients fall back to that policy if a turn is not covered."
         )
 
 
