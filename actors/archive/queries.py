@@ -202,10 +202,10 @@ class Cursor(NamedTuple):
     seq: int
 
 
-class Page(NamedTuple):
-    """Turn records, newest first, and the cursor for older ones if there are any."""
+class Page[T](NamedTuple):
+    """Turns, newest first, and the cursor for older ones if there are any."""
 
-    turns: list[Turn]
+    turns: list[T]
     next: Cursor | None
 
 
@@ -335,10 +335,9 @@ def _repeat_after_skips[**P, T](
     return repeat
 
 
-@_repeat_after_skips
 def find_turns(
     db: sa.Connection, turns: TurnFilter, limit: int, before: Cursor | None = None
-) -> Page:
+) -> Page[Turn]:
     """Return the combined record of each selected turn, as `load_turns` describes.
 
     Here and in `find_decisions`, cards are `HIDDEN_CARD` until the hand has ended.
@@ -349,10 +348,23 @@ def find_turns(
         limit: The page size.
         before: The `next` cursor of the previous page.
     """
+    return map_turns(db, turns, limit, before, lambda turn: turn)
+
+
+@_repeat_after_skips
+def map_turns[T](
+    db: sa.Connection,
+    turns: TurnFilter,
+    limit: int,
+    before: Cursor | None,
+    convert: Callable[[Turn], T],
+) -> Page[T]:
+    """Like `find_turns`, but keep only `convert(turn)`. A whole turn takes over 20 KiB."""
     rows = _list_turns(db, turns, limit + 1, before)
     page = list(rows)[:limit]
+    found = _load_combined(db, [rows[cursor] for cursor in page])
     next_cursor = page[-1] if len(rows) > limit else None
-    return Page(list(_load_combined(db, [rows[cursor] for cursor in page])), next_cursor)
+    return Page([convert(turn) for turn in found], next_cursor)
 
 
 def require_stories(db: sa.Connection, since: int | None) -> None:
@@ -370,17 +382,28 @@ def require_stories(db: sa.Connection, since: int | None) -> None:
         )
 
 
-@_repeat_after_skips
 def find_losses(
-    db: sa.Connection, turns: TurnFilter, limit: int | None, before: Cursor | None = None
-) -> Page:
+    db: sa.Connection, turns: TurnFilter, limit: int, before: Cursor | None = None
+) -> Page[Turn]:
     """Like `find_turns`, for the turns that a player lost while the operator was at fault."""
+    return map_losses(db, turns, limit, before, lambda turn: turn)
+
+
+@_repeat_after_skips
+def map_losses[T](
+    db: sa.Connection,
+    turns: TurnFilter,
+    limit: int,
+    before: Cursor | None,
+    convert: Callable[[Turn], T],
+) -> Page[T]:
+    """Like `map_turns`, for the turns of `find_losses`."""
     losses = _list_losses(db, turns)
     cursors = [item for item in sorted(losses, reverse=True) if before is None or item < before]
     page = cursors[:limit]
     found = _load_combined(db, [losses[cursor] for cursor in page])
     next_cursor = page[-1] if len(cursors) > len(page) else None
-    return Page([turn for turn in found if turn.story.loss], next_cursor)
+    return Page([convert(turn) for turn in found if turn.story.loss], next_cursor)
 
 
 def read_losses(db: sa.Connection, turns: TurnFilter, limit: int | None) -> Iterator[Turn]:

@@ -3,7 +3,7 @@
 import csv
 import io
 from collections import OrderedDict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from itertools import islice
@@ -16,6 +16,7 @@ from actors.archive import queries
 from actors.archive.export import escape_cell
 from actors.archive.queries import CONFIRMATION_WAIT, Coverage, Cursor, TurnFilter
 from actors.archive.records import describe_skipped
+from actors.archive.turns import Turn
 from actors.console.archive import query
 from actors.console.errors import ApiError
 from actors.console.freshness import find_seat_problem
@@ -80,7 +81,7 @@ class Listing(NamedTuple):
 class _Search(NamedTuple):
     """A page of archived turns, and what may be missing from it."""
 
-    page: queries.Page
+    page: queries.Page[Json]
     covered: Coverage
     description: str
     """Sentences about refused events and about the period covered."""
@@ -145,9 +146,13 @@ async def find_turns(monitor: Monitor, match: TurnFilter, listing: Listing) -> J
     if problem := find_seat_problem(monitor):
         warnings.append(f"Turns in progress may be missing or out of date. {problem.label}.")
 
+    def summarize(story: Story, covered: Coverage) -> Json:
+        # Every row in a list of losses needs its mark, even if that may yet change.
+        return summarize_turn(story, None if listing.at_fault else covered)
+
     due = monitor.archive_due
     try:
-        found = await _search(monitor, match, listing, is_counted=True)
+        found = await _search(monitor, match, listing, summarize, is_counted=True)
     except ApiError as error:
         if not rows:
             raise
@@ -166,12 +171,10 @@ async def find_turns(monitor: Monitor, match: TurnFilter, listing: Listing) -> J
     cursor = found.page.next
     tally = found.tally or queries.Tally(0)
     is_exact = listing.at_fault or tally.total <= queries.MAX_COUNT
-    # Every row in a list of losses needs its mark, even if that may yet change.
-    covered = None if listing.at_fault else found.covered
     omissions = list(found.covered.describe_omissions(match, due)) if listing.at_fault else []
     is_current = _is_known(monitor, found.covered, match.until)
     return {
-        "turns": rows + [summarize_turn(turn.story, covered) for turn in found.page.turns],
+        "turns": rows + found.page.turns,
         "warnings": warnings + omissions + found.skipped,
         "coverage": found.description,
         "next_cursor": f"{cursor.time}.{cursor.seq}" if cursor else None,
@@ -255,13 +258,14 @@ class TurnLookup:
                 self._remember(match, _Sighting(started=from_rfc3339(seat["since"])))
             return {**NO_RECORD, "open": seat, "at": to_rfc3339(monitor.clock.now())}
 
-        found = await _search(monitor, match, Listing(1), linked_at=at)
+        def describe(story: Story, covered: Coverage) -> Json:
+            return describe_turn(story, is_provisional=_is_provisional(story, covered))
+
+        found = await _search(monitor, match, Listing(1), describe, linked_at=at)
         if not found.page.turns:
             searched = match if at is None else replace(match, since=at)
             raise self._explain_absence(searched, found)
-        story = found.page.turns[0].story
-        is_provisional = _is_provisional(story, found.covered)
-        return describe_turn(story, is_provisional=is_provisional) | {"warnings": found.skipped}
+        return found.page.turns[0] | {"warnings": found.skipped}
 
     def _explain_absence(self, match: TurnFilter, found: _Search) -> ApiError:
         # If damaged records were skipped, do not return `unknown-turn`. For that error the page
@@ -430,23 +434,28 @@ async def _search(
     monitor: Monitor,
     match: TurnFilter,
     listing: Listing,
-    linked_at: int | None = None,
+    describe: Callable[[Story, Coverage], Json],
     *,
+    linked_at: int | None = None,
     is_counted: bool = False,
 ) -> _Search:
     """Return a page of archived turns, or only the turn that a link with a time refers to."""
 
     def read(db: sa.Connection) -> _Search:
+        covered = queries.coverage(db)
+
+        def convert(turn: Turn) -> Json:
+            return describe(turn.story, covered)
+
         if linked_at is None:
-            find = queries.find_losses if listing.at_fault else queries.find_turns
-            page = find(db, match, listing.limit, listing.before)
+            find = queries.map_losses if listing.at_fault else queries.map_turns
+            page = find(db, match, listing.limit, listing.before, convert)
         else:
             turn = queries.find_first_turn(db, replace(match, since=linked_at))
-            page = queries.Page([turn] if turn else [], None)
+            page = queries.Page([convert(turn)] if turn else [], None)
         refusals = []
         if not page.turns and not listing.at_fault:
             refusals = queries.describe_refusals(db, match)
-        covered = queries.coverage(db)
         description = " ".join([*refusals, covered.describe()])
         tally = queries.tally_turns(db, match, at_fault=listing.at_fault) if is_counted else None
         return _Search(page, covered, description, describe_skipped(db), bool(refusals), tally)

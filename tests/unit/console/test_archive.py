@@ -1,8 +1,10 @@
 """Statistics and the report, and the console without an archive or without a broker."""
 
 import asyncio
+import gc
 import threading
 import tracemalloc
+import weakref
 
 import pytest
 
@@ -11,6 +13,7 @@ from actors.archive.database import Archive
 from actors.archive.queries import TurnFilter, coverage
 from actors.archive.schema import Kind, records, state, stories
 from actors.console.archive import HOUR, MINUTE, count_losses, query, read_statistics
+from actors.console.turns import summarize_turn
 from statecharts.base.time import SECOND, to_rfc3339
 from tests.support.archiver import new_archive
 from tests.support.audit import archived
@@ -235,3 +238,27 @@ async def test_a_frozen_database_withdraws_the_statistics_until_it_responds(
 async def test_player_data_needs_the_token(secured: Client) -> None:
     for path in ("turns", "turn", "report"):
         assert (await secured.get(f"/api/{path}")).status == 401
+
+
+@pytest.mark.parametrize("at_fault", ["", "1"])
+async def test_download_keeps_only_a_batch_of_whole_turns(
+    harness: WorkerHarness, console: Client, monkeypatch: pytest.MonkeyPatch, at_fault: str
+) -> None:
+    for table in "abcde":
+        await harness.start_turn(subject=f"{table}/1", connected=False, turn_seconds=1, to_call=0)
+    await harness.advance(5)
+    await console.update_archive()
+    references = []
+    counts = []
+
+    def summarize(story, covered):
+        references.append(weakref.ref(story))
+        gc.collect()
+        counts.append(sum(reference() is not None for reference in references))
+        return summarize_turn(story, covered)
+
+    monkeypatch.setattr("actors.archive.queries.BATCH_SIZE", 2)
+    monkeypatch.setattr("actors.console.turns.summarize_turn", summarize)
+    response = await console.get(f"/api/turns.csv?at_fault={at_fault}")
+    assert (response.status, len(counts)) == (200, 5)
+    assert max(counts) <= 2
