@@ -19,16 +19,36 @@ from actors.broker.node import wait_until
 from seatwarden_client import Engine
 from seatwarden_client.testing import Seatwarden
 from tests.support.cli import invoke
-from tests.support.clients import until
-from tests.system.clients.drivers import slow
+from tests.support.clients import run, until
+from tests.system.clients.drivers import NPM_OPTIONS, copy_package, slow
 from tests.system.clients.room import ROOM, Room, open_room
 
 pytestmark = pytest.mark.seatwarden(time_scale=1)
+each_gateway = pytest.mark.parametrize("language", ["python", *slow("node")])
+each_gateway_in_ci = pytest.mark.parametrize("language", ["python", "node"])
+
+
+@pytest.fixture(scope="module")
+def node_gateway(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    package = copy_package(tmp_path_factory.mktemp("node"))
+    run("npm", "ci", *NPM_OPTIONS, cwd=package)
+    return package / "examples" / "gateway.mjs"
 
 
 @pytest.fixture
-async def room(seatwarden: Seatwarden, tmp_path: Path) -> AsyncIterator[Room]:
+def language() -> str:
+    return "python"
+
+
+@pytest.fixture
+def gateway_script(request: pytest.FixtureRequest, language: str) -> Path:
+    return request.getfixturevalue("node_gateway") if language == "node" else ROOM / "gateway.py"
+
+
+@pytest.fixture
+async def room(gateway_script: Path, seatwarden: Seatwarden, tmp_path: Path) -> AsyncIterator[Room]:
     async with open_room(seatwarden.amqp_url, tmp_path) as room:
+        room.gateway_script = gateway_script
         yield room
 
 
@@ -87,6 +107,7 @@ async def test_failed_write_is_repeated_and_only_a_legal_action_counts(room: Roo
 
 
 @pytest.mark.parametrize("number", [*slow(signal.SIGTERM), signal.SIGKILL], ids=["deploy", "crash"])
+@each_gateway
 async def test_click_that_is_typed_while_the_engine_is_down_counts(room: Room, number: int) -> None:
     await room.start()
     await room.open_app("bob")
@@ -104,6 +125,7 @@ async def test_click_that_is_typed_while_the_engine_is_down_counts(room: Room, n
     assert room.actions() == [("ann", "call", "player")]
 
 
+@each_gateway
 async def test_failures_lose_and_double_no_click_of_bots(room: Room) -> None:  # noqa: C901, PLR0915
     async def click_once_at_each_step(player_id: str) -> None:
         player = await room.open_app(player_id)
@@ -176,6 +198,7 @@ async def test_failures_lose_and_double_no_click_of_bots(room: Room) -> None:  #
 
 
 @pytest.mark.parametrize("how", ["hangs", *slow("is refused")])
+@each_gateway_in_ci
 async def test_turn_waits_while_the_link_is_broken(room: Room, how: str) -> None:
     room.turn_seconds = 6
     reasons = await room.record_reasons("carol")
@@ -219,6 +242,7 @@ async def test_records_show_the_turn_that_a_failing_loop_repeats(
     await asyncio.to_thread(wait_until, is_recorded, "the archive to show the repeated turn")
 
 
+@each_gateway_in_ci
 async def test_only_the_apps_message_gives_the_reason_closed(room: Room) -> None:
     reasons = await room.record_reasons("ann")
     await room.start()
@@ -237,6 +261,7 @@ async def test_only_the_apps_message_gives_the_reason_closed(room: Room) -> None
     assert reasons[-1] == "closed"
 
 
+@each_gateway
 async def test_player_who_has_quit_can_neither_watch_nor_act(room: Room) -> None:
     """They would get the time of a disconnected player."""
     await room.start()
@@ -252,6 +277,7 @@ async def test_player_who_has_quit_can_neither_watch_nor_act(room: Room) -> None
     assert (await bob.read("action"))["action"] == "call"
 
 
+@each_gateway
 async def test_player_cannot_break_their_own_link(room: Room) -> None:
     """A link that breaks gives its player free time."""
 
@@ -285,6 +311,7 @@ async def test_player_cannot_break_their_own_link(room: Room) -> None:
 
 
 @pytest.mark.slow
+@each_gateway
 async def test_player_cannot_break_their_link_with_many_sockets(room: Room) -> None:
     reasons = await room.record_reasons("ann")
     await room.start()
@@ -302,6 +329,7 @@ async def test_player_cannot_break_their_link_with_many_sockets(room: Room) -> N
     assert "server-restart" not in reasons
 
 
+@each_gateway
 async def test_flood_drops_only_its_socket(room: Room) -> None:
     reasons = await room.record_reasons("ann")
     await room.start()
@@ -323,6 +351,7 @@ async def test_flood_drops_only_its_socket(room: Room) -> None:
     assert "server-restart" not in reasons
 
 
+@each_gateway
 async def test_fifth_tab_closes_one_other_for_good(room: Room) -> None:
     await room.start()
     await room.connect("bob")
@@ -336,6 +365,7 @@ async def test_fifth_tab_closes_one_other_for_good(room: Room) -> None:
 
 
 @pytest.mark.slow
+@each_gateway
 async def test_dead_sockets_are_replaced_before_an_older_live_one(room: Room) -> None:
     await room.start()
     await room.connect("bob")
@@ -396,6 +426,7 @@ async def test_hand_continues_when_the_players_return_after_a_crash(room: Room) 
 
 
 @pytest.mark.slow
+@each_gateway
 async def test_player_with_a_dead_socket_returns_in_the_grace_period(room: Room) -> None:
     room.turn_seconds = 6
     await room.start()
@@ -414,6 +445,7 @@ async def test_player_with_a_dead_socket_returns_in_the_grace_period(room: Room)
 
 
 @pytest.mark.parametrize("number", [*slow(signal.SIGTERM), signal.SIGKILL], ids=["deploy", "crash"])
+@each_gateway
 async def test_tournament_turn_outlasts_a_gateways_restart(room: Room, number: int) -> None:
     room.turn_seconds = 6
     await room.start()
@@ -454,6 +486,7 @@ async def test_time_bank_is_charged(room: Room) -> None:
         await players["ann"].read("action")
 
 
+@each_gateway
 async def test_gateway_drops_only_the_player_who_stops_reading(room: Room) -> None:
     links = asyncio.Queue[ServerConnection]()
 

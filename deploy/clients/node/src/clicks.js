@@ -1,10 +1,10 @@
 // The clicks that have reached a table before their turn.
 //
-// A click names a *step* of the hand, which is the same after a restart. A gateway repeats its recent clicks as soon as
+// A click names a *step* of the hand, which is the same after a restart. An app repeats its last clicks as soon as
 // a new engine is listening, and that engine may still be loading the hand. Without this module, the player would be
 // asked again, and folded if they had lost their connection meanwhile.
 
-// More than a gateway and an app repeat, so that their old clicks cannot push out the one that matters.
+// More than an app repeats, so that its old clicks cannot push out the one that matters.
 const MAX_CLICKS = 128;
 const MAX_PLAYERS = 32;
 

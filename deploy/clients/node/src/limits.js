@@ -29,6 +29,10 @@ export function limitFloods(http, io, options) {
     tcp.on('data', ({ length }) => count(length));
   });
 
+  if (io) limitSocketIo(io, maxBytesPerSecond);
+}
+
+function limitSocketIo(io, maxBytesPerSecond) {
   io.engine.on('connection', (conn) => {
     const count = limitRate(maxBytesPerSecond, () => {
       flooders.add(conn);

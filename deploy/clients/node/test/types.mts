@@ -1,5 +1,6 @@
 // Compiled, but never run.
-import { Engine, Gateway } from 'seatwarden-client';
+import { createServer } from 'node:http';
+import { Engine, Gateway, limitFloods } from 'seatwarden-client';
 import { startSeatwarden } from 'seatwarden-client/testing';
 import { Server } from 'socket.io';
 import { WebSocket } from 'ws';
@@ -23,6 +24,8 @@ const outcome = await engine.startTurn(
   { step: 'h.0', isLegal: (action) => action === 'draw', onDeadline: (deadline) => deadline?.getTime() },
 ).outcome;
 if (outcome.by === 'decision') console.log(outcome.decision.rule);
+
+limitFloods(createServer());
 
 // @ts-expect-error A betting turn needs amounts.
 engine.startTurn({ ...turn, format: 'cash', turn_seconds: 1 });
