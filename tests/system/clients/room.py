@@ -36,6 +36,7 @@ class Player:
         self.socket = socket
         self.messages: list[Message] = []
         self._ping_count = 0
+        self._is_ready = False
         self.reading = asyncio.create_task(self._read())
 
     async def _read(self) -> None:
@@ -45,7 +46,11 @@ class Player:
                     await self.socket.send("pong")
                     self._ping_count += 1
                 else:
-                    self.messages.append(json.loads(text))
+                    self._receive(json.loads(text))
+
+    def _receive(self, message: Message) -> None:
+        self._is_ready = True
+        self.messages.append(message)
 
     async def read(self, kind: str) -> Message:
         """Return the next message of a kind, and forget the messages before it."""
@@ -68,6 +73,7 @@ class Player:
                 return turn
 
     async def act(self, turn: Message, action: str) -> None:
+        await until(lambda: self._is_ready)  # This player would not repeat an early click.
         await self.socket.send(f"{turn['table_id']} {turn['step']} {action}")
 
 
@@ -86,7 +92,12 @@ class App(Player):
             await super()._read()
             await asyncio.sleep(0.3)
             self.socket = await self._reconnect()
+            self._is_ready = False
+
+    def _receive(self, message: Message) -> None:
+        if not self._is_ready:
             broadcast([self.socket], self._last_click)
+        super()._receive(message)
 
     async def act(self, turn: Message, action: str) -> None:
         self._last_click = f"{turn['table_id']} {turn['step']} {action}"

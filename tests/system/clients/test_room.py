@@ -283,6 +283,7 @@ async def test_player_cannot_break_their_own_link(room: Room) -> None:
 
     async def flood(message: str | bytes) -> None:
         cheat = await room.connect("ann")
+        await cheat.read("arrival")
         with suppress(ConnectionClosed):
             for _ in range(120_000 // (len(message) + 60)):  # Within the flood limit.
                 await cheat.socket.send(message)

@@ -42,6 +42,17 @@ async def test_players_move_away_from_a_gateway_that_has_lost_the_engine(room, f
 
 
 @pytest.mark.slow
+async def test_large_crowd_does_not_queue_at_a_gateway_that_has_lost_the_engine(room):
+    await room.open(table_count=100)
+    await asyncio.sleep(5)
+    room.gateways[0].fail("silence")
+    await asyncio.sleep(15)
+    await check_that_every_table_plays(room, 40)
+    assert room.find_timeouts() == []
+    assert room.find_charged() == []
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["silence", "reset"])
 async def test_turns_wait_while_every_gateway_has_lost_the_engine(room, fault):
     await room.open(table_count=4)
@@ -57,8 +68,9 @@ async def test_turns_wait_while_every_gateway_has_lost_the_engine(room, fault):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("table_count", [2, 250])
-async def test_deploy_loses_no_click(room, table_count):
+@pytest.mark.parametrize(("table_count", "accept_seconds"), [(2, 0), (60, 0.04), (250, 0.01)])
+async def test_deploy_loses_no_click(room, table_count, accept_seconds):
+    room.accept_seconds = accept_seconds
     await room.open(table_count)
     await asyncio.sleep(5)
     await room.deploy(down_seconds=5)

@@ -153,6 +153,7 @@ class VirtualRoom:
     Attributes:
         clicks: What the players chose, by step.
         thinking_seconds: The least and the most time that a player takes.
+        accept_seconds: How long the engine takes to accept one link.
     """
 
     def __init__(self, service, monkeypatch, seed):
@@ -160,9 +161,11 @@ class VirtualRoom:
         self.seed = seed
         self.clicks = {}
         self.thinking_seconds = (1, 18)
+        self.accept_seconds = 0
         self.players = {}
         self.gateways = []
         self._listeners = {}
+        self._busy_until = 0
         self._patch = monkeypatch
         self._loop = asyncio.get_running_loop()
         monkeypatch.syspath_prepend(ROOM)
@@ -179,6 +182,9 @@ class VirtualRoom:
         if port == BALANCER_PORT:
             port = host.routes.choice(GATEWAY_PORTS)
         await asyncio.sleep(2 * LATENCY_SECONDS)
+        if port == ENGINE_PORT:  # Even an attempt that is abandoned has used the engine's time.
+            self._busy_until = max(self._busy_until, self._loop.time()) + self.accept_seconds
+            await asyncio.sleep(self._busy_until - self._loop.time())
         if host.fault == "silence":
             await asyncio.sleep(math.inf)
         listener = self._listeners[port]

@@ -10,10 +10,13 @@ import { WebSocket, WebSocketServer } from 'ws';
 const SEATS = new Map([['ann', { ring: 0 }], ['bob', { ring: 1 }], ['carol', { cup: 0 }], ['dave', { cup: 1 }]]);
 const REFUSED = 4000; // The close code after which the player's app does not reconnect.
 const MAX_SOCKETS = 4; // For each player. With hundreds, a player could overload the engine, and so gain time.
+const MAX_OPENING = 20; // If a large room's links were all opened at once, they would all time out, again and again.
 const MAX_UNSENT_BYTES = 2 ** 20;
 
 const [url, port, enginePort] = process.argv.slice(2);
 const sessions = new Map(); // By player, and then by socket. The socket that has been silent for longest comes first.
+const queued = new Map(); // By socket, the function that opens its link.
+const opening = new Set(); // The sockets whose links are being opened.
 
 /** Relay a player's socket over a link of its own. If the link fails, the socket closes. */
 async function servePlayer(socket, request) {
@@ -26,43 +29,39 @@ async function servePlayer(socket, request) {
   const session = gateway.watch(playerId, () => send(socket, 'ping'));
   own.set(socket, session);
   const silence = setTimeout(() => socket.terminate(), 40_000); // Otherwise a dead socket would keep its link.
+  let link;
   socket.on('close', () => {
+    session.close(); // Before the link closes, or a player could cause a `server-restart`.
+    link?.terminate();
     clearTimeout(silence);
     own.delete(socket);
-    session.close();
+    queued.delete(socket);
+    opening.delete(socket);
+    openQueuedLinks();
   });
-
-  socket.pause(); // Until the link is open.
-  await limitSockets(own);
-  if (!own.has(socket)) return; // A burst of sockets must not reach the engine.
-  const link = openLink(playerId);
-  link.on('open', () => {
-    for (const [tableId, seat] of Object.entries(SEATS.get(playerId))) session.join(tableId, seat);
-    socket.resume();
-  });
-  link.on('message', (message) => send(socket, String(message)));
-  link.on('close', () => { // Make the app try another gateway.
-    session.close('server-restart');
-    close(socket);
-  });
-  // The listener above ends the session first. Otherwise a player could cause a `server-restart`.
-  socket.on('close', () => link.terminate());
-
   socket.on('message', (data, isBinary) => {
     if (isBinary || socket.readyState !== WebSocket.OPEN) return;
     const message = String(data);
     if (message === 'quit') {
       session.close('closed');
-      close(socket);
+      socket.close();
     } else if (message === 'pong') {
       own.delete(socket); // Move it to the end.
       own.set(socket, session);
       silence.refresh();
       session.pong();
-    } else {
+    } else if (link?.readyState === WebSocket.OPEN) { // The app repeats an earlier click.
       link.send(`click ${message}`);
     }
   });
+
+  await limitSockets(own);
+  if (!own.has(socket)) return; // A burst of sockets must not reach the engine.
+  queued.set(socket, () => {
+    link = openLink(playerId);
+    readLink(playerId, socket, session, link);
+  });
+  openQueuedLinks();
 }
 
 /** Close a player's quietest socket at the limit, so that dead sockets lock no player out. */
@@ -71,8 +70,35 @@ async function limitSockets(own) {
   const [[quietest, session]] = own;
   own.delete(quietest);
   session.close('kicked');
-  close(quietest, REFUSED, 'too many sockets'); // With another code, five tabs would keep replacing each other.
+  quietest.close(REFUSED, 'too many sockets'); // With another code, five tabs would keep replacing each other.
   await new Promise((resolve) => quietest.on('close', resolve));
+}
+
+function openQueuedLinks() {
+  for (const [socket, open] of queued) {
+    if (opening.size >= MAX_OPENING) return;
+    queued.delete(socket);
+    opening.add(socket);
+    open();
+  }
+}
+
+/** Pass the engine's messages on. If the link fails, make the app try another gateway. */
+function readLink(playerId, socket, session, link) {
+  link.on('open', () => {
+    for (const [tableId, seat] of Object.entries(SEATS.get(playerId))) session.join(tableId, seat);
+    opening.delete(socket);
+    openQueuedLinks();
+  });
+  link.on('message', (message) => send(socket, String(message)));
+  link.on('close', () => {
+    session.close('server-restart');
+    socket.close();
+    if (opening.delete(socket)) { // The engine is unreachable, so the queued sockets would wait in vain.
+      for (const other of queued.keys()) other.close();
+      queued.clear();
+    }
+  });
 }
 
 /** Open a link that closes after any failure. It notices a silent failure within the buffer. */
@@ -102,11 +128,6 @@ function openLink(playerId) {
 function send(socket, message) {
   if (socket.bufferedAmount > MAX_UNSENT_BYTES) socket.terminate(); // The app has stopped reading.
   else socket.send(message);
-}
-
-function close(socket, code, reason) {
-  socket.close(code, reason);
-  socket.resume(); // To read the app's answer.
 }
 
 function fail(error) {

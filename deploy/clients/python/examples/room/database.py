@@ -51,13 +51,9 @@ async def take_table(table_id: str, engine_id: str) -> None:
 
 async def load_hand(table_id: str) -> Hand:
     """Return the hand that is in progress at a table."""
-
-    def load(connection: sqlite3.Connection) -> Hand:
-        rows = connection.execute("SELECT hand FROM hands WHERE table_id = ?", [table_id])
-        (text,) = rows.fetchone()
-        return Hand(**json.loads(text))
-
-    return await transact(load)
+    query = "SELECT hand FROM hands WHERE table_id = ?"
+    (text,) = await transact(lambda connection: connection.execute(query, [table_id]).fetchone())
+    return Hand(**json.loads(text))
 
 
 async def load_bank_ms(player_id: str) -> int:

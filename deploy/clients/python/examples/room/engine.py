@@ -22,14 +22,8 @@ from game import BIG_BLIND, PRIZE, TABLES, Hand, Table, find_seats
 from websockets.asyncio.server import ServerConnection, broadcast, serve
 from websockets.exceptions import ConnectionClosed
 
-from seatwarden_client import (
-    BettingTurn,
-    ClientClosedError,
-    ClientError,
-    Engine,
-    HandEnded,
-    TableClosed,
-)
+from seatwarden_client import BettingTurn, Engine, HandEnded, TableClosed
+from seatwarden_client.errors import ClientClosedError, ClientError
 
 TURN_SECONDS = float(os.environ.get("TURN_SECONDS", "20"))
 RETURN_SECONDS = 15

@@ -30,6 +30,9 @@ gateway = Gateway(sys.argv[1])
 engine_url = f"ws://127.0.0.1:{sys.argv[3]}"
 sessions: defaultdict[str, dict[ServerConnection, Session]] = defaultdict(dict)
 """By player. The socket that has been silent for longest comes first."""
+opening = asyncio.Semaphore(20)
+"""If a large room's links were all opened at once, they would all time out, again and again."""
+failure_count = 0
 
 
 class LimitedConnection(FloodLimit, ServerConnection):
@@ -42,64 +45,72 @@ async def serve_player(socket: ServerConnection) -> None:
     if not find_seats(player_id):
         await socket.close(REFUSED, "unknown player")
         return
-    with suppress(OSError, WebSocketException, ClientClosedError):
-        session = gateway.watch(player_id, ping=lambda: socket.send("ping"))
-        sessions[player_id][socket] = session
-        try:
-            await limit_sockets(sessions[player_id])
-            if socket not in sessions[player_id]:  # A burst of sockets must not reach the engine.
-                return
-            async with connect(
-                f"{engine_url}/{player_id}", proxy=None, open_timeout=2, close_timeout=0,
-                ping_interval=1, ping_timeout=1.5,  # Notice a silent failure within the buffer.
-            ) as link:  # fmt: skip
-                for table_id, seat in find_seats(player_id).items():
-                    session.join(table_id, seat)
-                downstream = asyncio.create_task(pass_to_player(link, socket, session))
-                try:
-                    await pass_to_engine(socket, link, sessions[player_id])
-                finally:
-                    downstream.cancel()  # Otherwise a player could cause a `server-restart`.
-        finally:
-            sessions[player_id].pop(socket, None)
-            session.close()
+    own = sessions[player_id]
+    with suppress(ConnectionClosed, ClientClosedError):
+        own[socket] = gateway.watch(player_id, ping=lambda: socket.send("ping"))
+        if len(own) > MAX_SOCKETS:  # Close the quietest, so that dead sockets lock no player out.
+            quietest = next(iter(own))
+            own.pop(quietest).close("kicked")
+            # With another code, five tabs would keep replacing each other.
+            await quietest.close(REFUSED, "too many sockets")
+        if socket in own:  # A burst of sockets must not reach the engine.
+            await read_socket(player_id, socket)
 
 
-async def limit_sockets(own: dict[ServerConnection, Session]) -> None:
-    """Close a player's quietest socket at the limit, so that dead sockets lock no player out."""
-    if len(own) > MAX_SOCKETS:
-        quietest = next(iter(own))
-        own.pop(quietest).close("kicked")
-        # With another code, five tabs would keep replacing each other.
-        await quietest.close(REFUSED, "too many sockets")
-
-
-async def pass_to_engine(
-    socket: ServerConnection, link: ClientConnection, own: dict[ServerConnection, Session]
-) -> None:
+async def read_socket(player_id: str, socket: ServerConnection) -> None:
     """Handle the player's messages, until they quit or their socket closes."""
-    async for message in socket:
-        if socket not in own:  # It has been replaced.
-            return
-        if message == "quit":
-            own[socket].close("closed")
-            return
-        if message == "pong":
-            own[socket] = own.pop(socket)  # Move it to the end.
-            own[socket].pong()
-        elif isinstance(message, str):
-            broadcast([link], f"click {message}")  # Unlike `send`, it never waits.
+    own = sessions[player_id]
+    session = own[socket]
+    links: list[ClientConnection] = []  # Empty until the link opens. The app repeats early clicks.
+    link_task = asyncio.create_task(read_link(player_id, socket, session, links))
+    try:
+        async for message in socket:
+            if socket not in own:  # It has been replaced.
+                return
+            if message == "quit":
+                session.close("closed")
+                return
+            if message == "pong":
+                own[socket] = own.pop(socket)  # Move it to the end.
+                session.pong()
+            elif isinstance(message, str):
+                broadcast(links, f"click {message}")  # Unlike `send`, it never waits.
+    finally:
+        link_task.cancel()
+        own.pop(socket, None)
+        session.close()
 
 
-async def pass_to_player(
-    link: ClientConnection, socket: ServerConnection, session: Session
+async def read_link(
+    player_id: str, socket: ServerConnection, session: Session, links: list[ClientConnection]
 ) -> None:
-    """Pass the engine's messages on. If the link breaks, make the app try another gateway."""
-    with suppress(ConnectionClosed):
-        async for message in link:
-            broadcast([socket], message)
+    """Pass the engine's messages on. If the link fails, make the app try another gateway."""
+    with suppress(OSError, WebSocketException):
+        async with await open_link(player_id) as link:
+            links.append(link)
+            for table_id, seat in find_seats(player_id).items():
+                session.join(table_id, seat)
+            async for message in link:
+                broadcast([socket], message)
     session.close("server-restart")
     await socket.close()
+
+
+async def open_link(player_id: str) -> ClientConnection:
+    """Connect to the engine. A failure also ends the wait of the sockets that are queued."""
+    global failure_count  # noqa: PLW0603
+    earlier_count = failure_count
+    async with opening:
+        if failure_count > earlier_count:
+            raise ConnectionError("the engine is unreachable")
+        try:
+            return await connect(
+                f"{engine_url}/{player_id}", proxy=None, open_timeout=2, close_timeout=0,
+                ping_interval=1, ping_timeout=1.5,  # Notice a silent failure within the buffer.
+            )  # fmt: skip
+        except OSError, WebSocketException:
+            failure_count += 1
+            raise
 
 
 def answer_probe(socket: ServerConnection, request: Request) -> Response | None:

@@ -23,8 +23,7 @@ class App:
     def __init__(self, player_id: str) -> None:
         self.player_id = player_id
         self.socket: ClientConnection | None = None
-        self.table_id = ""
-        self.step = ""
+        self.table_and_step = ""
         self.last_click = ""
 
     async def stay_connected(self, url: str) -> None:
@@ -69,8 +68,7 @@ class App:
             countdown = "" if seconds is None else f", {seconds:.0f} seconds left"
             print(f"{name} may {' or '.join(message['actions'])}{countdown}")
             if name == self.player_id:
-                self.table_id = message["table_id"]
-                self.step = message["step"]
+                self.table_and_step = f"{message['table_id']} {message['step']}"
 
     def read_input(self) -> None:
         """Send a typed action, with the table and the step for which it is meant."""
@@ -78,7 +76,7 @@ class App:
         if not line:
             asyncio.get_running_loop().remove_reader(sys.stdin)
             return
-        self.last_click = f"{self.table_id} {self.step} {line.strip()}"
+        self.last_click = f"{self.table_and_step} {line.strip()}"
         self.send_last_click()
 
     def send_last_click(self) -> None:
