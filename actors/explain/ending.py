@@ -33,7 +33,7 @@ NOTABLE_DELAY = SECOND
 For example, if the engine applies a decision less than this long after the deadline, the
 explanation gives the deadline as the time of the action.
 """
-_KNOWN_ACTIONS = (*Action, "bet", "call", "raise", "sit_out")
+KNOWN_ACTIONS = (*Action, "bet", "call", "raise", "sit_out")
 
 
 class How(StrEnum):
@@ -137,7 +137,7 @@ class Ending(NamedTuple):
             return False
         if self.how is How.APPLIED:
             return True
-        return find_action(self.action) is None
+        return not any(is_name_of(self.action or "", known) for known in KNOWN_ACTIONS)
 
     @property
     def has_other_card(self) -> bool:
@@ -149,11 +149,6 @@ class Ending(NamedTuple):
         # If the engine closed the turn in response to the decision, the closing cannot have come
         # early, even if the engine's clock is behind. So do not compare the times in that case.
         return self.by not in {None, "decision"} and self.at < time
-
-
-def find_action(name: str | None) -> str | None:
-    """Return the action that an engine's name stands for, or None if only that engine knows."""
-    return next((known for known in _KNOWN_ACTIONS if is_name_of(name or "", known)), None)
 
 
 def find_ending(timeline: Timeline) -> Ending:

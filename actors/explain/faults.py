@@ -13,11 +13,11 @@ from typing import NamedTuple
 
 from actors.contract.audit import NOT_COVERED, LateHold
 from actors.explain.connection import Connection
-from actors.explain.ending import Ending, How, find_action
+from actors.explain.ending import KNOWN_ACTIONS, Ending, How
 from actors.explain.record import Timeline
 from statecharts.base.states import Impairment, Trigger
 from statecharts.model.presence import LEFT, Presence
-from statecharts.policies.rules import Action
+from statecharts.policies.rules import Action, is_named_in
 
 LOST_ACTION = "lost-action"
 RESTART = "engine-restart"
@@ -69,13 +69,21 @@ def _find_engine_faults(timeline: Timeline, ending: Ending) -> Iterator[Fault]:
 def _judge_lost_action(lost: str | None, automatic: str | None, *, may_be_undo: bool) -> Fault:
     """Return the fault for an action that did not stand, which is certain if it made a difference.
 
-    The player may have got what they chose if the automatic action has the same name. That includes
-    a discard, whose card a link between turns lacks. An engine's own code may mean any action.
+    The player may have got what they chose if both names can mean the same. That includes two
+    discards, because a link between turns has no card, and an engine's own code, such as "F".
     """
-    meaning = find_action(lost)
-    # A player's "all in" is a bet. Only the automatic action of that name is all-in protection.
-    is_same = meaning == find_action(automatic) and meaning != Action.PROTECT
-    return Fault(LOST_ACTION, is_certain=not (may_be_undo or meaning is None or is_same))
+    chosen = _find_meanings(lost)
+    got = _find_meanings(automatic)
+    if Action.CHECK in got:
+        got.add("call")  # An engine may use that name even if there is nothing to call.
+    got = got or {Action.CHECK, Action.FOLD}
+    got.discard(Action.PROTECT)  # A player's own "all in" is a bet.
+    is_different = bool(chosen) and chosen.isdisjoint(got)
+    return Fault(LOST_ACTION, is_certain=is_different and not may_be_undo)
+
+
+def _find_meanings(name: str | None) -> set[str]:
+    return {action for action in KNOWN_ACTIONS if is_named_in(name or "", action)}
 
 
 def _find_service_faults(

@@ -196,7 +196,8 @@ def _introduce_turn(story: Story) -> Iterator[str]:
         yield f"Your turn in hand {story.timeline.hand_id} started at {time}."
     if link := story.timeline.replay_of:
         yield "It was played again in place of an earlier turn, which did not stand."
-        if link.by == How.PLAYER:
+        is_repeated = story.ending.how is How.PLAYER and story.ending.action == link.action
+        if link.by == How.PLAYER and not is_repeated:
             time = _format_time(link.ended_at or "")
             yield f"Your action{_format_linked(link)} at {time} therefore did not count."
     elif story.timeline.follows and story.timeline.follows.by:

@@ -9,7 +9,7 @@ So a seat remembers its last turn. A replay's timeline names that turn, and both
 A short record announces the replay as soon as it starts, because its timeline can take minutes.
 `actors.archive.turns` follows the link when it loads the earlier turn.
 
-If both turns have a `step`, the later one is a replay exactly if its step is the same. Otherwise
+If both turns have a `step`, the later one is a replay only if its step is the same. Otherwise
 `_guess_replay` compares their amounts.
 """
 
@@ -81,6 +81,8 @@ class LastTurn(Stored, frozen=True):
     opened_us: int | None = None
     """When `engine` had opened the table, if that is known."""
     step: int | None = None
+    may_be_undo: bool | None = None
+    """If `action` is kept from an earlier turn, this is that field of the first link to it."""
 
 
 class ReplayStart(NamedTuple):
@@ -131,6 +133,7 @@ def follow_ending(timeline: Timeline) -> LastTurn:
         if link.by == "player" and link.ended_at:
             ended_at = from_rfc3339(link.ended_at)
             last = replace(last, by=link.by, action=link.action, ended_at=ended_at)
+            last = replace(last, may_be_undo=link.may_be_undo)
     return last
 
 
@@ -207,17 +210,21 @@ def mark_replay(timeline: Timeline, last: LastTurn | None, *, is_refused: bool =
     step = _hash_step(timeline)
     if step is None or last.step is None:
         return _guess_replay(timeline, last, is_refused=is_refused)
-    return replace(timeline, replay_of=_link_to(last)) if step == last.step else timeline
+    # An engine may cancel a turn and start it again, which is no failure, and loses no action.
+    was_withdrawn = last.ended_at is None and _has_same_opening(timeline, last)
+    if step != last.step or was_withdrawn:
+        return timeline
+    return replace(timeline, replay_of=_link_to(last, may_be_undo=False))
 
 
-def _link_to(last: LastTurn, *, may_be_undo: bool = False) -> audit.EarlierTurn:
+def _link_to(last: LastTurn, *, may_be_undo: bool) -> audit.EarlierTurn:
     return audit.EarlierTurn(
         turn_id=last.turn_id,
         started_at=to_rfc3339(last.started_at),
         by=last.by,
         action=last.action,
         ended_at=optional_time(last.ended_at),
-        may_be_undo=may_be_undo,
+        may_be_undo=may_be_undo if last.may_be_undo is None else last.may_be_undo,
     )
 
 
@@ -326,7 +333,8 @@ def _find_engine(timeline: Timeline) -> str:
 
 def _hash_step(timeline: Timeline) -> int | None:
     step = timeline.start_fields.get("step")
-    return digest64(step) if step else None
+    # An engine may name its discards only by their seat. Two in a row then differ in their cards.
+    return digest64(" ".join([step, *sorted(timeline.cards)])) if step else None
 
 
 def _hash_situation(timeline: Timeline) -> int:

@@ -44,6 +44,15 @@ def is_name_of(name: str, action: str) -> bool:
     return _SYNONYMS.get(bare, bare) == action.replace("_", "")
 
 
+def is_named_in(name: str, action: str) -> bool:
+    """Return whether an engine's name for an action is this one, or has it among its words.
+
+    >>> [is_named_in(name, "raise") for name in ("re-raise", "RaiseTo 300", "R", "praise")]
+    [True, True, False, False]
+    """
+    return is_name_of(name, action) or action in (word.lower() for word in _WORD.findall(name))
+
+
 class Basis(StrEnum):
     """Whether a decision follows from the poker room's published text or from an assumption."""
 

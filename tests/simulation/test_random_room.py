@@ -51,6 +51,10 @@ def list_every_timeout(monkeypatch):
     monkeypatch.setattr(story, "find_faults", find_faults)
 
 
+def take_an_undo_for_a_failure(monkeypatch):
+    monkeypatch.setattr(replays, "_shows_restart", lambda *_: True)
+
+
 def ignore_steps(monkeypatch):
     monkeypatch.setattr(replays, "_hash_step", lambda _: None)
 
@@ -63,6 +67,7 @@ def ignore_steps(monkeypatch):
         (count_an_earlier_stop_in_the_hold, Incident.BROKEN_LINK, ": 'We had no contact"),
         (end_holds_after_one_stop, Incident.PROXY_FAILURE_WITH_VISITOR, "folded because"),
         (list_every_timeout, Incident.NONE, "nothing has failed"),
+        (take_an_undo_for_a_failure, Incident.UNDOS, "unharmed"),
         (ignore_steps, Incident.FAILING_LOOP, "is not certain"),
     ],
 )

@@ -75,6 +75,10 @@ def test_undo_of_a_recorded_fold_is_not_certain(tmp_path):
         ("check", CHECK, False),
         ("X", CHECK, False),  # The engine's own code may mean a check.
         (None, {}, False),
+        ("call", CHECK, False),
+        ("check_or_call", CHECK, False),
+        ("check_or_call", {}, True),
+        ("re-raise 300", {}, True),
         ("bet", CHECK, True),
         ("all-in", {}, True),
     ],
@@ -84,6 +88,21 @@ def test_lost_action_is_certain_only_if_the_automatic_one_differs(
 ):
     pages = repeat(tmp_path, action, ("h.3", "h.3"), 2, **fields)
     assert [ADMISSION in page["reply"] for page in pages.values()] == [is_certain] * 2
+
+
+@pytest.mark.parametrize("name", ["timeout_fold", "F"])
+@pytest.mark.parametrize("action", ["fold", "call"])
+def test_automatic_action_can_have_the_engines_name(tmp_path, action, name):
+    events = [start(0, step="h.3"), act(5, FIRST, action), start(20, "again", step="h.3")]
+    pages = play(tmp_path, *events, act(43.1, "again", name, "decision"))
+    assert [ADMISSION in page["reply"] for page in pages.values()] == [action == "call"] * 2
+
+
+def test_second_discard_with_the_same_step_is_no_repeat(tmp_path):
+    first = TimedEvent("turn.started", 0, {**DISCARD, "step": "discard.4"})
+    second = {**first.data, "turn_id": "again", "cards": DISCARD["cards"][1:], "chosen": None}
+    events = [first, act(5, FIRST, "discard"), TimedEvent("turn.started", 20, second)]
+    assert play(tmp_path, *events).keys() == {"again"}
 
 
 def test_lost_discard_may_have_been_of_the_same_card(tmp_path):
@@ -101,19 +120,30 @@ def test_call_stays_lost_through_a_second_failure(tmp_path, second):
     assert ADMISSION in pages["third"]["reply"]
 
 
-def test_call_stays_on_the_list_through_a_second_failure_without_steps(tmp_path):
-    events = [start(0, opened_us=1), act(5, FIRST, "call"), start(20, "again", opened_us=1)]
-    events += [act(43.1, "again", "fold", "decision"), start(50, "third", opened_us=1)]
-    assert "Your action (call)" in play(tmp_path, *events)["third"]["reply"]
+@pytest.mark.parametrize("opened_us", [1, 2], ids=["same opening", "new opening"])
+def test_second_failure_keeps_the_verdict_without_steps(tmp_path, opened_us):
+    events = [start(0, opened_us=1), act(5, FIRST, "call"), start(20, "again", opened_us=opened_us)]
+    events += [act(43.1, "again", "fold", "decision"), start(50, "third", opened_us=opened_us)]
+    pages = play(tmp_path, *events, act(73.1, "third", "fold", "decision"))
+    assert "Your action (call)" in pages["third"]["reply"]
+    assert [ADMISSION in page["reply"] for page in pages.values()] == [opened_us == 2] * 3
 
 
 def test_reply_claims_no_restart_that_the_record_lacks(tmp_path):
-    pages = play(tmp_path, start(0, step="h.3"), cancel(5), start(20, "again", step="h.3"))
+    again = start(20, "again", step="h.3", opened_us=2)
+    pages = play(tmp_path, start(0, step="h.3", opened_us=1), cancel(5), again)
     assert pages[FIRST]["ending"]["how"] == "played_again"
     assert "restarted" not in pages[FIRST]["reply"]
+
+
+def test_turn_that_the_engine_withdraws_and_starts_again_is_no_failure(tmp_path):
+    events = [start(0, step="h.3"), cancel(5), start(20, "again", step="h.3")]
+    pages = play(tmp_path, *events, act(43.1, "again", "fold", "decision"))
+    assert "failure" not in " ".join(pages["again"]["explanation"])
 
 
 def test_repeated_click_is_applied_once(tmp_path):
     events = [start(0, step="h.3"), act(5, FIRST, "raise"), start(20, "again", step="h.3")]
     pages = play(tmp_path, *events, act(20.1, "again", "raise"))
     assert [page["reply"].count("applied") for page in pages.values()] == [1, 1]
+    assert "did not count" not in pages["again"]["reply"]
