@@ -261,6 +261,15 @@ def test_short_freeze_of_a_gateway_that_has_emptied_causes_no_hold() -> None:
         pytest.param(
             [
                 OTHER_CONNECTED,
+                *other_turn(1, 30.5),
+                TimedEvent("table.paused", 2, {}, subject="t2"),
+                TimedEvent("table.resumed", 30, {}, subject="t2"),
+            ],
+            id="selected during a pause",
+        ),
+        pytest.param(
+            [
+                OTHER_CONNECTED,
                 other_turn(0, 3)[0],
                 TimedEvent("turn.acted", 3, {**OTHER, "by": "player"}, 30, subject="t2/1"),
             ],
@@ -271,6 +280,7 @@ def test_short_freeze_of_a_gateway_that_has_emptied_causes_no_hold() -> None:
 def test_other_actions_do_not_end_the_hold(events: list[Any]) -> None:
     driver = in_order(CONNECTED, STARTED, CRASH, gateway_back(), *events)
     assert decided(driver) == decided(held_turn())
+    assert held_periods(driver) == [(10, BACK_AT)]  # The deadline would not show a gap of 5 s.
 
 
 @pytest.mark.parametrize("reason", [None, "left"])

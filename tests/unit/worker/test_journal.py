@@ -18,9 +18,10 @@ from msgspec import structs
 from actors import policy as policies
 from actors.broker import streams
 from actors.broker.memory import MemoryTransport
-from actors.broker.transport import Connection, Delivery, Message, Queue, Topology
+from actors.broker.transport import Connection, Delivery, Message, PublishResult, Queue, Topology
 from actors.shard.gateways import Gateway
 from actors.shard.snapshots import Key, SeatKey, ShardSnapshot, SnapshotEntry
+from actors.worker.deduplication import Deduplicator, dedup_key
 from actors.worker.garbage_collector import garbage_collector
 from actors.worker.journal import (
     Journal,
@@ -153,6 +154,34 @@ async def test_confirm_is_not_a_commit() -> None:
     with pytest.raises(LeaseLostError):
         await journal.commit(Record(snapshot([("t", 1, 1)])))
     await publishing
+
+
+@pytest.mark.parametrize(
+    ("result", "reason"),
+    [(PublishResult.CONFIRMED, "broker-timeout"), (PublishResult.NACKED, "write-rejected")],
+)
+async def test_record_without_its_last_part_is_not_committed(result, reason, monkeypatch) -> None:
+    async def lose_last_part(message):
+        return await publish(message) if message.headers["more"] else result
+
+    _, connection = await connect()
+    journal = Journal(connection, STREAM, "one")
+    await journal.open(POLICIES)
+    publish = connection.publish
+    monkeypatch.setattr(connection, "publish", lose_last_part)
+    monkeypatch.setattr(journal, "_timeout", 0.1)
+    monkeypatch.setattr(records, "MAX_PART_BYTES", 40)
+    with pytest.raises(LeaseLostError) as caught:
+        await journal.commit(Record(snapshot([("t", 1, 1)])))
+    assert caught.value.reason == reason
+
+
+def test_owner_with_a_smaller_prefetch_recognizes_all_redeliveries() -> None:
+    deliveries = [Delivery(tag, "x", "k", b"%d" % tag, redelivered=True) for tag in range(5)]
+    keys = tuple(dedup_key(delivery) for delivery in deliveries)
+    deduplicator = Deduplicator(replace(EMPTY, dedup_keys=keys, dedup_window=5), prefetch=2)
+    assert not any(deduplicator.register(delivery) for delivery in deliveries)
+    assert deduplicator.window == 5  # The next owner may get the same redeliveries.
 
 
 @pytest.mark.parametrize("size", [10, 2 * records.MAX_PART_BYTES, 3 * records.MAX_PART_BYTES])
@@ -297,6 +326,11 @@ def test_only_consecutive_parts_of_newest_epoch_are_committed() -> None:
         MARKER, (0, 3, 0, 0), (5, 1, 0, 0), (0, 4, 0, 0), (5, 2, 0, 0),
     )  # fmt: skip
     assert committed_offsets(deliveries, known_committed=True) == [1, 4, 7, 9]
+
+
+def test_fenced_record_with_the_expected_number_is_not_committed() -> None:
+    deliveries = stream(MARKER, (0, 1, 0, 0), MARKER, (2, 1, 0, 0), (0, 2, 0, 0), (2, 2, 0, 0))
+    assert committed_offsets(deliveries, known_committed=True) == [1, 3, 5]
 
 
 def test_partial_read_holds_record_until_next_begins() -> None:
