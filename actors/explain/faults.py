@@ -50,7 +50,7 @@ def find_faults(timeline: Timeline, ending: Ending, connection: Connection) -> l
 def _find_engine_faults(timeline: Timeline, ending: Ending) -> Iterator[Fault]:
     earlier = timeline.replay_of
     replay = timeline.replay
-    # Nothing is lost if the player's action counts in the end, as when a gateway repeats a click.
+    # Nothing is lost if the player's action counts in the end, as when an app repeats a click.
     stands = replay.by in (None, How.PLAYER) if replay else ending.how is How.PLAYER
     decided = ending.decision.action if ending.decision else None
     automatic = replay.action if replay else ending.action or decided

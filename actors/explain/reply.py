@@ -8,7 +8,7 @@ and delays that the record shows, but admits that one cost the player something 
 certain (see `faults`). It claims no more than a record shows:
 
 - An action has the time at which the game applied it. The player may have clicked long before, if
-  their gateway repeated the click after a restart.
+  their app repeated the click after a restart.
 - Contact is interrupted and resumed, but the player does not "reconnect". If only their gateway's
   link to the broker failed, their own connection stayed open.
 """

@@ -1,7 +1,7 @@
 """Players' clicks, which name a *step* of the hand and not a turn.
 
-A turn that starts again after a restart has a new id, but the same step. A gateway repeats its
-recent clicks as soon as a new engine is listening, and that engine may still be loading the hand.
+A turn that starts again after a restart has a new id, but the same step. An app repeats its
+last clicks as soon as a new engine is listening, and that engine may still be loading the hand.
 If it dropped those clicks, the player would be asked again, and folded if they had lost their
 connection meanwhile.
 """
@@ -18,7 +18,7 @@ from seatwarden_client._log import log
 from seatwarden_client._outcome import Outcome
 
 MAX_CLICKS = 128
-"""More than a gateway and an app repeat, so that old clicks cannot push out the one that counts."""
+"""More than an app repeats, so that its old clicks cannot push out the one that counts."""
 MAX_PLAYERS = 32
 
 type IsLegal = Callable[[str, Any], bool]
