@@ -226,7 +226,8 @@ class Tally(NamedTuple):
         after = (self.last_end // SECOND + 1) * SECOND
         return (
             f"Not listed: {pluralize(self.still_open, 'turn')} that started before the end of this"
-            f" period, but ended after it. To list them all, end the period at {to_rfc3339(after)}."
+            f" period, but ended after it. The next period lists them. To list them in this one"
+            f" instead, end the period at {to_rfc3339(after)}."
         )
 
 

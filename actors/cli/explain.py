@@ -90,7 +90,8 @@ def explain(
     ids = ", ".join(f"{name} {value}" for name, value in given.items() if value is not None)
     # Read the clock first. A copy of the audit stream ends at the time when the copying began.
     due = SystemClock().now() - queries.MAX_ARCHIVE_LAG
-    with read_archive(archive, amqp_url) as db:
+    # Like an export, a list of losses with their whole records may not fit in memory.
+    with read_archive(archive, amqp_url, is_streamed=at_fault and as_json) as db:
         try:
             if moved:
                 _list_moved(db, turns, limit or LIST_LIMIT, as_json=as_json)
@@ -174,10 +175,12 @@ def _list_losses(
     if omissions:
         exit_with_error(f"the list may lack turns. {' '.join(omissions)}")
     typer.echo(covered.describe_period(), err=True)
+    verdict = "no turn was lost while the operator was at fault"
     if turns.until is None:
-        typer.echo("Turns that are still running are not listed.", err=True)
+        typer.echo("A turn is not listed while it runs, or while a report of it is late.", err=True)
+        verdict = f"as far as the archive shows, {verdict}"
     if not listed:
-        exit_with_error("no turn was lost while the operator was at fault", EXIT_FAILURE)
+        exit_with_error(verdict, EXIT_FAILURE)
 
 
 def _print_losses(found: Iterable[Turn], *, as_json: bool) -> int:

@@ -1,7 +1,7 @@
 """How commands select, open and read an archive."""
 
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, nullcontext
 from pathlib import Path
 from typing import Annotated
 
@@ -72,12 +72,16 @@ def require_archive(url: str | None, *, writable: bool = False) -> Iterator[Arch
 
 
 @contextmanager
-def read_archive(url: str | None, amqp_url: str | None) -> Iterator[sa.Connection]:
+def read_archive(
+    url: str | None, amqp_url: str | None, *, is_streamed: bool = False
+) -> Iterator[sa.Connection]:
     """Provide a read-only transaction on the archive that the options or the settings select.
 
     With neither option, that is the configured archive, or else `DEFAULT_ARCHIVE` in the current
     directory. If no archive is configured and that file does not exist, or if only `amqp_url` is
     given, a temporary copy of the broker's audit stream is read instead.
+
+    The command's output waits in memory until the transaction has ended, unless `is_streamed`.
     """
     settings = load_settings(amqp_url, archive_url=url)
     if not url and not amqp_url:
@@ -88,7 +92,8 @@ def read_archive(url: str | None, amqp_url: str | None) -> Iterator[sa.Connectio
     with ExitStack() as temporary:
         url = url or temporary.enter_context(copy_audit_stream(settings))
         # Naming `temporary` again deletes the copy before the output starts to wait for a pager.
-        with spool_output(), temporary, require_archive(url) as archive, archive.read() as db:
+        output = nullcontext() if is_streamed else spool_output()
+        with output, temporary, require_archive(url) as archive, archive.read() as db:
             try:
                 yield db
             finally:

@@ -3,7 +3,7 @@
 A pager can block a command's output for days. A transaction that stayed open for that long would
 make SQLite's write-ahead log grow, make `erase` fail, and keep PostgreSQL from vacuuming.
 
-Use this only for results that are in memory anyway. An export can be as large as the archive.
+Use this only for output that fits in memory. An export can be as large as the archive.
 """
 
 import io

@@ -169,8 +169,12 @@ class Api:
     async def _turns_as_csv(self, request: Request) -> Response:
         page = await self._search_turns(request, turns.MAX_CSV_TURNS, None)
         # A spreadsheet has no place for the page's warnings, so the file's name carries them.
-        is_whole = page["is_complete"] and not page["warnings"] and not page["still_open"]
-        name = "turns.csv" if is_whole else "turns-incomplete.csv"
+        at_fault = request.query_params.get("at_fault")
+        name = "turns.csv"
+        if not page["is_complete"] or page["warnings"] or (at_fault and page["still_open"]):
+            name = "turns-incomplete.csv"
+        elif at_fault and _parse_filter(request).until is None:
+            name = "turns-so-far.csv"
         headers = {"Content-Disposition": f'attachment; filename="{name}"'}
         return Response(turns.format_csv(page), headers=headers, media_type="text/csv")
 

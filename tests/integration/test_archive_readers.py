@@ -17,11 +17,14 @@ from unittest.mock import Mock
 
 import pytest
 
-from actors.archive import chain, database, export, retention
+from actors.archive import chain, database, export, queries, retention
 from actors.archive.database import Archive
+from actors.archive.queries import find_turns
 from actors.archive.schema import records
 from actors.archive.stories import fill
 from actors.cli.app import build_app
+from actors.explain.faults import FALLBACK, Fault
+from actors.explain.story import Story
 from statecharts.base.time import to_rfc3339
 from tests.support.archiver import BY, new_archive
 from tests.support.chains import NOW, POLICY, append, head_of, set_aside, turn
@@ -143,6 +146,18 @@ def test_an_export_to_a_pipe_is_streamed(monkeypatch: pytest.MonkeyPatch, format
     status, _ = run_paged(command, lambda: written_after.add(read_records.call_count))
     assert (status, read_records.call_count > 2) == (0, True)
     assert written_after >= set(range(1, read_records.call_count + 1))
+
+
+@pytest.mark.usefixtures("archive")
+def test_losses_as_json_are_streamed(monkeypatch: pytest.MonkeyPatch) -> None:
+    tally_turns = Mock(wraps=queries.tally_turns)  # It runs after the last line.
+    monkeypatch.setattr(queries, "tally_turns", tally_turns)
+    monkeypatch.setattr(Story, "loss", Fault(FALLBACK))
+    monkeypatch.setattr(queries, "read_losses", lambda *arguments: find_turns(*arguments[:2], 1)[0])
+    written_after: list[int] = []
+    command = "explain --at-fault --json --player p9"
+    run_paged(command, lambda: written_after.append(tally_turns.call_count))
+    assert (written_after[0], written_after[-1]) == (0, 1)
 
 
 @pytest.mark.extended

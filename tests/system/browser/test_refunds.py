@@ -115,4 +115,4 @@ async def test_overview_leads_to_every_victim_of_a_crash(tab, room, has_spare):
         await tab.expect_text("#result-table", f"table-{player}")
     async with page.expect_download() as download:
         await page.get_by_role("link", name="Download as CSV").click()
-    assert (await download.value).suggested_filename == "turns.csv"
+    assert (await download.value).suggested_filename == "turns-so-far.csv"
