@@ -85,6 +85,8 @@ def play_turns() -> Iterator[list[Any]]:
     start = TimedEvent("turn.started", 0, TURN)
     lost = TimedEvent("player.disconnected", 19.5, SESSION)
     timeout = TimedEvent("turn.acted", 21, {**DECISION_APPLIED, "by": "engine"})
+    first = replace(start, data={**TURN, "step": "h77.12"})
+    again = {**first.data, "turn_id": "again"}
     turns = {
         "folded": FOLDED,
         "late": [start, replace(lost, arrives=24)],
@@ -100,9 +102,9 @@ def play_turns() -> Iterator[list[Any]]:
             replace(start, data={**TURN, "format": "tournament", "if_uncovered": "timer-only"})
         ],
         "replayed": [
-            start,
+            first,
             TimedEvent("turn.acted", 24, DECISION_APPLIED),
-            TimedEvent("turn.started", 30, {**TURN, "turn_id": "again"}, source="/engines/next"),
+            replace(first, seconds=30, data=again, source="/engines/next"),
         ],
     }
     for table, events in turns.items():

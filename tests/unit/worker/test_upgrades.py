@@ -97,10 +97,10 @@ async def record() -> Recording:
         await harness.start_turn(
             "in-tournament", "t10/1", format="tournament", if_uncovered="timer-only"
         )
-        await harness.start_turn("not-saved", "t11/1")
+        await harness.start_turn("not-saved", "t11/1", step="h1.3")
         fold = {"hand_id": "h1", "turn_id": "not-saved", "action": "fold", "by": "fallback"}
         await publish("turn.acted", fold, subject="t11/1")
-        await harness.start_turn("played-again", "t11/1")
+        await harness.start_turn("played-again", "t11/1", step="h1.3")
         # The duplicate of an event that is dated in the future is recognized only by its hash.
         await publish("player.disconnected", player, subject="t6/3", seconds=60)
         await publish("protection.reset", {}, subject="t6", seconds=60)
