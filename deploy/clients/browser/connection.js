@@ -6,7 +6,7 @@
 //
 // Call `act(tableId, step, action)` when the player chooses an action, and `disconnect()` when they log out. The
 // action can include a size, as in `raise 300`. The player's last click at each table is sent again after each reconnect.
-// The server gets the message `quit` if the player logs out or leaves the page.
+// The server gets the message `quit` if the player logs out, or closes or reloads the page.
 //
 // After 5 seconds without a message, the socket counts as dead. Browsers delay new WebSockets after repeated failures:
 // Chromium by up to 5 seconds, and Firefox by up to 60. So when a socket has closed, the code first tests the network
@@ -122,5 +122,9 @@ function send(message) {
   if (socket?.readyState === WebSocket.OPEN) socket.send(message);
 }
 
-addEventListener('pagehide', () => send('quit'));
+// A browser can also suspend a page and keep it. That player may not have meant to leave, and a policy can deny
+// protection to a player who has quit.
+addEventListener('pagehide', ({ persisted }) => {
+  if (!persisted) send('quit');
+});
 connect();
