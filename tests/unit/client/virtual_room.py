@@ -38,14 +38,14 @@ class Host:
     Attributes:
         fault: `reset` or `silence` while its outgoing connections fail in that way.
         routes: Makes the load balancer's choices for this host.
-        heard_at: When its data has reached a server.
+        received_at: When its data has reached a server.
     """
 
     def __init__(self, seed=None):
         self.routes = Random(seed)
         self.fault = None
         self.ends = []
-        self.heard_at = []
+        self.received_at = []
         self.context = Context()
         self.context.run(current_host.set, self)
 
@@ -66,12 +66,12 @@ class Host:
 class End(asyncio.Transport):
     """One end of a connection."""
 
-    def __init__(self, host, protocol_factory, heard_at):
+    def __init__(self, host, protocol_factory, received_at):
         super().__init__()
         self.is_silent = False
         self._is_closed = False
         self._incoming = deque()
-        self._heard_at = heard_at
+        self._received_at = received_at
         self._loop = asyncio.get_running_loop()
         self._context = host.context.copy()
         self._protocol = self._context.run(protocol_factory)
@@ -99,7 +99,7 @@ class End(asyncio.Transport):
         if data is None:
             self.abort()
         else:
-            self._heard_at.append(self._loop.time())
+            self._received_at.append(self._loop.time())
             self._protocol.data_received(data)
 
     def abort(self):
@@ -191,7 +191,7 @@ class VirtualRoom:
         if host.fault == "reset" or not listener.is_serving():
             raise ConnectionRefusedError
         client = End(host, protocol_factory, [])
-        server = End(listener.host, listener.protocol_factory, host.heard_at)
+        server = End(listener.host, listener.protocol_factory, host.received_at)
         client.open(server)
         server.open(client)
         host.ends.append(client)
@@ -272,7 +272,7 @@ class VirtualRoom:
                 stated = datetime.fromisoformat(f"{now.date()}T{text}Z")
                 time = self._loop.time() - (now - stated).total_seconds() % 86400
                 # A reply drops the fraction of a second, and a pong comes every second.
-                is_true = any(-1.1 < heard - time < 1.1 for heard in player.host.heard_at)
+                is_true = any(-1.1 < heard - time < 1.1 for heard in player.host.received_at)
                 contacts.append(SimpleNamespace(reply=reply, is_true=is_true))
         return contacts
 

@@ -104,8 +104,9 @@ async def save_turn(
 
 
 async def pay_prize(table_id: str, hand_id: str, player_id: str, prize: str, amount: int) -> None:
-    """Pay a prize, unless it has been paid. `hand_id` names the hand at which the game stopped.
+    """Pay a prize, unless it has been paid. `hand_id` must be the same whenever the loop finds it.
 
+    So for a prize that is won while play continues, save and pass the hand that decided it.
     If your room also changes a balance, do that in this transaction, and only if the row is new.
     """
     query = "INSERT INTO prizes VALUES (?, ?, ?, ?, ?) ON CONFLICT DO NOTHING"
