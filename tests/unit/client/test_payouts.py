@@ -7,6 +7,7 @@ from uuid import uuid4
 import pytest
 
 from seatwarden_client import (
+    ClientClosedError,
     ClientError,
     Engine,
     TableClosed,
@@ -20,6 +21,11 @@ STOPS = {
     "release": lambda engine, table_id="t1": engine.release_table(table_id),
     "TableClosed": lambda engine, table_id="t1": engine.publish(TableClosed(table_id=table_id)),
 }
+UNUSUAL_ERRORS = [
+    asyncio.CancelledError(),
+    EmptyError(),
+    ExceptionGroup("one task was stopped", [ClientClosedError("stopped"), OSError()]),
+]
 
 
 @pytest.fixture
@@ -137,12 +143,12 @@ async def test_stop_fails_after_a_failed_save(engine, style, seconds, name):
 
 @each_style
 @pytest.mark.usefixtures("_failing_saves")
-@pytest.mark.parametrize("error", [asyncio.CancelledError(), EmptyError()], ids=repr)
+@pytest.mark.parametrize("error", UNUSUAL_ERRORS, ids=repr)
 async def test_save_that_fails_in_an_unusual_way_during_a_stop_is_not_paid(engine, style, error):
     run = await Game(engine, style, error).run_and_call()
     with pytest.raises(UnsavedActionsError):
         await STOPS["TableClosed"](engine)
-    with pytest.raises((ClientError, EmptyError)):
+    with pytest.raises((ClientError, EmptyError, ExceptionGroup)):
         await run.wait()
 
 

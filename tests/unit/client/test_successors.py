@@ -10,6 +10,7 @@ from seatwarden_client import (
     ClientClosedError,
     DiscardTurn,
     Engine,
+    SeatVacated,
     TableClosed,
     TablePaused,
     TableResumed,
@@ -42,6 +43,15 @@ async def test_payout_after_table_closed_has_the_last_call(old):
     start_turn(old, on_outcome=apply).act("call")
     await old.publish(TableClosed(table_id="t1"))
     assert stacks[-1] == 900
+
+
+async def test_takeover_withdraws_what_could_end_the_new_engines_turn(old):
+    await old.open_table("t1")
+    tables = old._tables  # noqa: SLF001 - the news must come before the event has been sent
+    vacated = old.publish(SeatVacated(table_id="t1", seat=1, player_id="p1"))
+    tables.observe_takeover("t1", tables.get("t1").opened_us, "/engines/new")
+    with pytest.raises(ClientClosedError):
+        await vacated
 
 
 @pytest.mark.parametrize("is_in_turn", [True, False])

@@ -26,6 +26,7 @@ from tests.support.timelines import (
     POLICIES,
     START,
     ShardDriver,
+    TimedEvent,
     play_at_table,
     play_by_arrival,
     play_with_handovers,
@@ -166,6 +167,28 @@ def test_absent_player_who_times_out_before_the_hold_is_listed(tmp_path):
     events = [join(-30), beat(-20, 37), close(-10), start(0, to_call=0)]
     page = read(tmp_path, play_by_arrival(*events, act(99, FIRST, None, "decision")))[FIRST]
     assert page["loss"][1] is False
+
+
+def test_disconnect_after_a_decision_that_came_too_early_is_certain(tmp_path):
+    extension = TimedEvent("turn.extended", 19, {"turn_id": FIRST, "seconds": 30}, 24)
+    events = [join(-30), start(0), extension, close(30), act(50, FIRST, "fold", "decision")]
+    assert read(tmp_path, play_by_arrival(SPARE, *events))[FIRST]["loss"] == ("late-event", True)
+
+
+def test_certain_fault_outranks_a_possible_one(tmp_path):
+    events = [join(-30), start(0), cancel(9), start(40, "again"), close(59.5, 64), TIMED_OUT]
+    assert read(tmp_path, play_by_arrival(SPARE, *events))["again"]["loss"] == ("late-report", True)
+
+
+def test_turn_that_may_repeat_a_lost_check_is_listed(tmp_path):
+    events = [start(0, to_call=0), act(5, FIRST, "check"), start(40, "again", to_call=0)]
+    pages = read(tmp_path, play_with_handovers(*events, act(63.1, "again", "check", "decision")))
+    assert pages["again"]["loss"] == ("engine-restart", False)
+
+
+def test_refused_turn_that_the_engine_timed_is_listed(tmp_path):
+    events = [start(0, policy="unknown"), act(20, FIRST, "fold", "engine")]
+    assert read(tmp_path, play_with_handovers(*events))[FIRST]["loss"] == ("fallback", False)
 
 
 # -- Only possible
