@@ -28,10 +28,12 @@ def test_decoder_accepts_or_refuses_every_input(seed: int) -> None:
 
 async def test_worker_processes_every_event_once() -> None:
     generate, worker_target = input_generator("loop", Random(1)), WorkerTarget()
-    results = sum(
-        [await worker_target.run(generate()) for _ in range(WORKER_INPUTS)],
-        start=await worker_target.run(b""),
-    )
+    results = await worker_target.run(b"")
+    # Few inputs lead to a decision, and each new scenario changes the inputs that are drawn.
+    for count in range(1, 20 * WORKER_INPUTS):
+        results += await worker_target.run(generate())
+        if count >= WORKER_INPUTS and results["decisions"]:
+            break
     await worker_target.close()
     assert results[RefusalCode.MALFORMED]
     assert results[RefusalCode.FORBIDDEN_PUBLISHER]
