@@ -20,7 +20,7 @@ REACTION_SECONDS = 1.5
 PING_SECONDS = 1.4
 """How much earlier than a player's loss their last answer to a ping can be."""
 LINK_DELAY_SECONDS = 0.6
-"""The delay on a slow link. It can make a report late, but lets no heartbeat expire."""
+"""The delay on a slow link. It can make a report late."""
 
 
 class Incident(Enum):
@@ -215,6 +215,8 @@ class History:
     """When no engine ran."""
     outages: list[Span] = field(default_factory=list)
     """When no worker ran."""
+    late_heartbeats: list[float] = field(default_factory=list)
+    """When a gateway sent a heartbeat that a slow link delivered after the last had expired."""
     proxy_failure: Span | None = None
     most_behind_proxy: int = 0
     """The most players who were online at one gateway when its proxy failed."""

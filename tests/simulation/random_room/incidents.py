@@ -16,6 +16,8 @@ from seatwarden_client._virtual import serve
 from tests.simulation.random_room.history import LINK_DELAY_SECONDS, Incident, Span, track
 from tests.simulation.random_room.room import SAVE_SECONDS, Room
 
+HEARTBEAT_TTL_SECONDS = 2.5
+
 
 def play(seed):
     """Run the room for a seed, and return its history. Consecutive seeds try each incident."""
@@ -217,11 +219,18 @@ async def broken_link(room):
 
 
 async def slow_link(room):
-    """Delay the gateways' messages, by too little for their heartbeats to expire."""
+    """Delay the gateways' messages. A heartbeat expires only if the next waits behind others."""
+    beat_at = {}
 
-    async def publish_late(publish, *arguments, **options):
+    async def publish_late(publish, body, **options):
+        sent_at = room.now
         await asyncio.sleep(LINK_DELAY_SECONDS)
-        await publish(*arguments, **options)
+        await publish(body, **options)
+        if b"gateway.heartbeat" in body:
+            previous = beat_at.get(publish, sent_at)
+            beat_at[publish] = sent_at
+            if room.now - previous > HEARTBEAT_TTL_SECONDS - 0.1:
+                room.history.late_heartbeats.append(sent_at)
 
     with disruption(room):
         for channel in find_gateway_channels(room):

@@ -194,6 +194,7 @@ class Truth:
     )
     def resumed_contact(self, time, relation):
         returns = [span.start for span in self._player.in_contact[1:]]
+        returns += self.history.late_heartbeats
         is_in_order = relation is None or self.turn.end is None or time > self.turn.end - ROUNDING
         return is_in_order and any(
             is_at(time, start, POLL_SECONDS, PING_SECONDS) for start in returns
