@@ -100,6 +100,8 @@ class Connection:
         date = facts.disconnected_at
         if date is None:
             return Loss(Cause.NO_SESSION) if facts.presence != Presence.CONNECTED else None
+        if facts.presence == Presence.DISCONNECTED and not facts.lost_to_gateway:
+            date = self.spans.date_disconnect(date)
 
         entries = timeline.until_decision if self._ending.awaited_decision else timeline.entries
         events = (item for item in entries if isinstance(item, Event) and item.verdict == "applied")

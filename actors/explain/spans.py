@@ -129,6 +129,18 @@ class Spans:
         """Return whether the session that ended at a time did so because the player left."""
         return any(event.is_leave and event.effective_time == time for event in self._own_events)
 
+    def date_disconnect(self, ended_at: str) -> str:
+        """Return the gateway's date for a disconnect, given when the service ended its session.
+
+        A gateway that reports its sessions again cannot know yet that a socket has just died. The
+        service ends such a session only at that report, although its last pong was earlier.
+        """
+        connects = (event for event in self.restatements if event.type == Trigger.PLAYER_CONNECTED)
+        if all(event.effective_time != ended_at for event in connects):
+            return ended_at
+        ends = (event for event in self.reports if event.type == Trigger.PLAYER_DISCONNECTED)
+        return min(ended_at, max((event.effective_time for event in ends), default=ended_at))
+
     def find_last_contact(self, date: str) -> str:
         """Return the last contact with a disconnected player, before a return or the turn's end.
 

@@ -253,6 +253,13 @@ def test_own_drop_after_a_blocked_broker_is_not_blamed_on_a_gateway(tmp_path):
     assert not re.search("was cut off|2 times", page["text"])
 
 
+def test_report_of_a_socket_that_had_just_died_is_no_contact(tmp_path):
+    last_pong = replace(close(10, 12.5), data=NEW_SESSION)
+    events = [SPARE, join(-5), start(0), reset(12), join(12.001, NEW_SESSION), last_pong]
+    reply = read(tmp_path, play_by_arrival(*events))[FIRST]["reply"]
+    assert "our last contact with you at 20:15:10." in reply
+
+
 def test_own_decision_is_not_called_the_engines(tmp_path):
     text = read(tmp_path, play_with_handovers(*LOST_CALL))[FIRST]["text"]
     assert "the engine applied the decision (fold)" in text
