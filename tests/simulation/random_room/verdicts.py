@@ -95,6 +95,9 @@ def find_reason_to_fold(history, step):
     end = step.saved.end
     if end < failure.start + HOLD_SECONDS:
         return "A player's time runs out before seatwarden has noticed the failure"
+    stop_end = failure.start + statements.RETURN_STOP_SECONDS
+    if has_other_gateways(history) and not overlaps(step.player.online, stop_end, stop_end):
+        return "Only some players cannot connect, for longer than the cut-off stop"
     has_waited = end > failure.end + statements.RETURN_STOP_SECONDS
     if has_waited and not step.player.is_up_throughout(failure.end, end):
         return "The turn waited for the repair, but the player's own network had failed by then"
