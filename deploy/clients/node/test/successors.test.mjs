@@ -54,6 +54,17 @@ for (const isInTurn of [true, false]) {
   });
 }
 
+test('the handle of a loop that has returned rejects after a takeover', async (t) => {
+  const { old, next, table_id } = await start(t);
+  const run = old.runTable(table_id, () => {});
+  await run.wait();
+  const serving = assert.rejects(old.runUntil(deferred().promise), { reason: 'takeover' });
+  await next.openTable(table_id);
+  await old.query(table_id);
+  await serving;
+  await assert.rejects(run.wait(), { reason: 'takeover' });
+});
+
 test('runUntil rejects until every taken table is opened again', async (t) => {
   const { old, next, table_id, logged } = await start(t);
   const other = crypto.randomUUID();

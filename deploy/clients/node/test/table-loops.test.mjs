@@ -429,6 +429,27 @@ test("a new loop starts only after the closed table's loop", async (t) => {
   assert.deepEqual(await following.promise, ['call']);
 });
 
+test("another table's stop is an error in a loop that is still running", async (t) => {
+  const { engine } = await start(t);
+  async function play() {
+    const turn = startTurn(engine, 't2');
+    await Promise.all([turn.outcome, engine.releaseTable('t2')]);
+  }
+  await assert.rejects(engine.runTable('t1', play, NEW).wait(), { code: 'closed' });
+});
+
+test('a save that fails after the next turn has started names its action', async (t) => {
+  const { engine } = await start(t);
+  t.hasUnsavedAction = true;
+  function play(tableId) {
+    startTurn(engine, tableId).act('call');
+    startTurn(engine, tableId);
+    throw new RangeError();
+  }
+  await assert.rejects(engine.runTable('t1', play, NEW).wait(), RangeError);
+  await assert.rejects(engine.close(), { code: 'unsaved', message: /at table t1 .*call/ });
+});
+
 test('a failed loop is logged, and only its own table stops', async (t) => {
   const { engine, errors } = await start(t);
   const game = newGame(engine);
