@@ -259,7 +259,7 @@ class VirtualRoom:
         return [player_id for (player_id,) in rows]
 
     def list_stated_contacts(self):
-        """Return each contact that a reply states, and whether the player was heard then."""
+        """Return each contact that a reply states, and whether a server got their data then."""
         service = self.service._service  # noqa: SLF001 - the fixture has no archive
         stream = service.broker.stores[AUDIT].entries.values()
         stories, _ = read_archive(audit_records(entry.message for entry in stream))
@@ -272,7 +272,7 @@ class VirtualRoom:
                 stated = datetime.fromisoformat(f"{now.date()}T{text}Z")
                 time = self._loop.time() - (now - stated).total_seconds() % 86400
                 # A reply drops the fraction of a second, and a pong comes every second.
-                is_true = any(-1.1 < heard - time < 1.1 for heard in player.host.received_at)
+                is_true = any(-1.1 < received - time < 1.1 for received in player.host.received_at)
                 contacts.append(SimpleNamespace(reply=reply, is_true=is_true))
         return contacts
 
