@@ -629,7 +629,7 @@ class EarlierTurn(TurnLink, omit_defaults=False, frozen=True, kw_only=True):
     may_be_undo: bool = False
     """Whether the engine may have undone that turn on purpose.
 
-    That is possible if a turn had no `step`, and nothing shows a restart between the two.
+    That is possible if the two turns were not linked by their `step`, and nothing shows a restart.
     """
 
 

@@ -9,8 +9,8 @@ So a seat remembers its last turn. A replay's timeline names that turn, and both
 A short record announces the replay as soon as it starts, because its timeline can take minutes.
 `actors.archive.turns` follows the link when it loads the earlier turn.
 
-If both turns have a `step`, the later one is a replay only if its step is the same. Otherwise
-`_guess_replay` compares their amounts.
+If both turns have a `step`, the later one is a replay if its step is the same. Without steps, and
+for a refused start, whose hand id may be a reused one, `_guess_replay` compares their amounts.
 """
 
 from collections.abc import Iterator, Mapping
@@ -208,7 +208,9 @@ def mark_replay(timeline: Timeline, last: LastTurn | None, *, is_refused: bool =
     if not (is_same_hand and is_same_player and timeline.started_at > last.started_at):
         return timeline
     step = _hash_step(timeline)
-    if step is None or last.step is None:
+    # Whatever its step, a turn that follows an automatic fold shows that the fold did not stand.
+    is_undone_fold = step != last.step and last.is_final and last.by != "player"
+    if step is None or last.step is None or is_refused or is_undone_fold:
         return _guess_replay(timeline, last, is_refused=is_refused)
     # An engine may cancel a turn and start it again, which is no failure, and loses no action.
     was_withdrawn = last.ended_at is None and _has_same_opening(timeline, last)
@@ -229,7 +231,7 @@ def _link_to(last: LastTurn, *, may_be_undo: bool) -> audit.EarlierTurn:
 
 
 def _guess_replay(timeline: Timeline, last: LastTurn, *, is_refused: bool) -> Timeline:
-    """Do the work of `mark_replay` for two turns of one hand and player, without their steps."""
+    """Do the work of `mark_replay` for two turns of one hand and player, ignoring any steps."""
     # Within one opening, only a table's loop repeats a turn, whose action it has failed to save.
     has_same_opening = _has_same_opening(timeline, last)
     may_be_unsaved = last.opened_us and last.ended_at and not is_refused

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from tests.support.timelines import DISCARD, TimedEvent
-from tests.support.turn_events import FIRST, act, cancel, start
+from tests.support.turn_events import CALLED, FIRST, HAND_ENDED, act, cancel, start
 from tests.support.turn_pages import look_up
 
 CHECK = {"to_call": 0, "street": "postflop"}
@@ -147,3 +147,18 @@ def test_repeated_click_is_applied_once(tmp_path):
     pages = play(tmp_path, *events, act(20.1, "again", "raise"))
     assert [page["reply"].count("applied") for page in pages.values()] == [1, 1]
     assert "did not count" not in pages["again"]["reply"]
+
+
+def test_automatic_fold_that_is_undone_does_not_stand(tmp_path):
+    events = [start(0, step="h.3", opened_us=1), act(23.1, FIRST, "fold", "decision")]
+    pages = play(tmp_path, *events, start(40, "again", step="h.4", opened_us=1), CALLED)
+    assert pages[FIRST]["ending"]["how"] == "played_again"
+    assert [ADMISSION in page["reply"] for page in pages.values()] == [False, False]
+
+
+def test_new_hand_that_reuses_an_id_and_a_step_is_no_repeat(tmp_path):
+    events = [start(0, step="h.0", opened_us=1), act(5, FIRST, "call"), HAND_ENDED]
+    refused = start(30, "again", step="h.0", opened_us=1, pots=[900])
+    pages = play(tmp_path, *events, refused, act(50.1, "again", "fold", "fallback"))
+    assert pages.keys() == {"again"}
+    assert ADMISSION not in pages["again"]["reply"]
