@@ -100,8 +100,11 @@ class Connection:
         date = facts.disconnected_at
         if date is None:
             return Loss(Cause.NO_SESSION) if facts.presence != Presence.CONNECTED else None
-        if facts.presence == Presence.DISCONNECTED and not facts.lost_to_gateway:
+        contact = self.spans.find_last_contact(date)
+        is_own_drop = facts.presence == Presence.DISCONNECTED and not facts.lost_to_gateway
+        if is_own_drop and contact == date:
             date = self.spans.date_disconnect(date)
+            contact = self.spans.find_last_contact(date)
 
         entries = timeline.until_decision if self._ending.awaited_decision else timeline.entries
         events = (item for item in entries if isinstance(item, Event) and item.verdict == "applied")
@@ -116,7 +119,7 @@ class Connection:
             cause = Cause.OPERATOR
         elif self.spans.is_leave_at(date):
             return Loss(Cause.LEAVE, date, date, report)
-        return Loss(cause, date, self.spans.find_last_contact(date), report)
+        return Loss(cause, date, contact, report)
 
     @property
     def loss(self) -> Loss | None:

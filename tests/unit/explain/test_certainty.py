@@ -22,6 +22,7 @@ from tests.support.holds import CONNECTED, LATE_HOLD, SPARE, held_turn
 from tests.support.recorded import RecordedShard
 from tests.support.stories import describe_record, format_turn, summarize_record
 from tests.support.timelines import (
+    DISCARD,
     NEW_SESSION,
     POLICIES,
     START,
@@ -258,6 +259,15 @@ def test_report_of_a_socket_that_had_just_died_is_no_contact(tmp_path):
     events = [SPARE, join(-5), start(0), reset(12), join(12.001, NEW_SESSION), last_pong]
     reply = read(tmp_path, play_by_arrival(*events))[FIRST]["reply"]
     assert "our last contact with you at 20:15:10." in reply
+
+
+def test_choice_after_a_gateways_reset_is_a_contact(tmp_path):
+    choice = {"turn_id": FIRST, "hand_id": "h77", "player_id": "p9", "card": DISCARD["cards"][0]}
+    events = [SPARE, join(-5), TimedEvent("turn.started", 0, {**DISCARD, "turn_seconds": 20})]
+    events += [reset(12), join(12.001, NEW_SESSION), TimedEvent("card.chosen", 12.4, choice)]
+    last_pong = replace(close(11.5, 12.6), data=NEW_SESSION)
+    reply = read(tmp_path, play_by_arrival(*events, last_pong))[FIRST]["reply"]
+    assert "our last contact with you at 20:15:12." in reply
 
 
 def test_own_decision_is_not_called_the_engines(tmp_path):
