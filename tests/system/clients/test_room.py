@@ -487,6 +487,31 @@ async def test_time_bank_is_charged(room: Room) -> None:
         await players["ann"].read("action")
 
 
+@each_gateway_in_ci
+async def test_last_click_before_a_quit_reaches_a_busy_engine(room: Room) -> None:
+    links = asyncio.Queue[ServerConnection]()
+
+    async def accept(link: ServerConnection) -> None:
+        links.put_nowait(link)
+        broadcast([link], json.dumps({"type": "arrival"}))
+        await link.wait_closed()
+
+    await room.start_gateway()
+    async with asyncio.timeout(120), serve(accept, "127.0.0.1", room.engine_port):
+        ann = await room.connect("ann")
+        await ann.read("arrival")
+        link = await links.get()
+        link.transport.pause_reading()
+        await ann.socket.send("ring h1.0 call")
+        await ann.socket.send("quit")
+        for _ in range(3):  # If the link has been dropped, a write fails and discards the click.
+            await asyncio.sleep(0.1)
+            broadcast([link], json.dumps({"type": "turn"}))
+        link.transport.resume_reading()
+        assert await link.recv() == "click ring h1.0 call"
+        await link.wait_closed()
+
+
 @each_gateway
 async def test_gateway_drops_only_the_player_who_stops_reading(room: Room) -> None:
     links = asyncio.Queue[ServerConnection]()

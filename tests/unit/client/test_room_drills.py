@@ -4,6 +4,7 @@ import asyncio
 
 import pytest
 
+from seatwarden_client import Session
 from tests.unit.client.virtual_room import VirtualRoom
 
 pytestmark = pytest.mark.extended
@@ -39,6 +40,20 @@ async def test_players_move_away_from_a_gateway_that_has_lost_the_engine(room, f
     await check_that_every_table_plays(room, 15)
     assert room.find_timeouts() == []
     assert room.find_charged() == []
+
+
+@pytest.mark.filterwarnings("ignore:Module globals is missing")  # For tracebacks under `runpy`.
+async def test_error_in_a_link_is_logged_and_closes_its_socket(room, monkeypatch, caplog):
+    def fail_once(*_):
+        monkeypatch.setattr(Session, "join", join)
+        raise ValueError("no such seat")
+
+    join = Session.join
+    monkeypatch.setattr(Session, "join", fail_once)
+    await room.open(table_count=1)
+    await check_that_every_table_plays(room, 60)
+    assert "no such seat" in caplog.text
+    assert room.find_timeouts() == []
 
 
 @pytest.mark.slow

@@ -32,7 +32,7 @@ async function servePlayer(socket, request) {
   let link;
   socket.on('close', () => {
     session.close(); // Before the link closes, or a player could cause a `server-restart`.
-    link?.terminate();
+    link?.close(); // With `terminate`, a busy engine could lose the last click.
     clearTimeout(silence);
     own.delete(socket);
     queued.delete(socket);

@@ -62,23 +62,26 @@ async def read_socket(player_id: str, socket: ServerConnection) -> None:
     own = sessions[player_id]
     session = own[socket]
     links: list[ClientConnection] = []  # Empty until the link opens. The app repeats early clicks.
-    link_task = asyncio.create_task(read_link(player_id, socket, session, links))
-    try:
-        async for message in socket:
-            if socket not in own:  # It has been replaced.
-                return
-            if message == "quit":
-                session.close("closed")
-                return
-            if message == "pong":
-                own[socket] = own.pop(socket)  # Move it to the end.
-                session.pong()
-            elif isinstance(message, str):
-                broadcast(links, f"click {message}")  # Unlike `send`, it never waits.
-    finally:
-        link_task.cancel()
-        own.pop(socket, None)
-        session.close()
+    async with asyncio.TaskGroup() as tasks:
+        link_task = tasks.create_task(read_link(player_id, socket, session, links))
+        try:
+            async for message in socket:
+                if socket not in own:  # It has been replaced.
+                    return
+                if message == "quit":
+                    session.close("closed")
+                    return
+                if message == "pong":
+                    own[socket] = own.pop(socket)  # Move it to the end.
+                    session.pong()
+                elif isinstance(message, str):
+                    broadcast(links, f"click {message}")  # Unlike `send`, it never waits.
+        finally:
+            own.pop(socket, None)
+            session.close()
+            for link in links:  # Wait for a pong, or a busy engine could lose the last click.
+                await (await link.ping())
+            link_task.cancel()
 
 
 async def read_link(
