@@ -41,7 +41,7 @@ function connect() {
   socket.onmessage = ({ data }) => {
     reconnectAfter(5000);
     if (data === 'ping') return socket.send('pong');
-    if (!hasResent) lastClicks.forEach(send);
+    if (!hasResent) lastClicks.forEach(sendIfOpen);
     hasResent = true;
     show(data);
   };
@@ -58,7 +58,7 @@ function connect() {
 
 function disconnect() {
   lastClicks.clear();
-  send('quit');
+  sendIfOpen('quit');
   closeSocket();
 }
 
@@ -115,16 +115,16 @@ function act(tableId, step, action) {
   lastClicks.set(tableId, click);
   const [oldest] = lastClicks.keys();
   if (lastClicks.size > 50) lastClicks.delete(oldest); // Hours of fast-fold tables would be resent as a flood.
-  send(click);
+  sendIfOpen(click);
 }
 
-function send(message) {
+function sendIfOpen(message) {
   if (socket?.readyState === WebSocket.OPEN) socket.send(message);
 }
 
 // A browser can also suspend a page and keep it. That player may not have meant to leave, and a policy can deny
 // protection to a player who has quit.
 addEventListener('pagehide', ({ persisted }) => {
-  if (!persisted) send('quit');
+  if (!persisted) sendIfOpen('quit');
 });
 connect();
