@@ -10,7 +10,7 @@ from pathlib import Path
 from random import Random
 from tempfile import TemporaryDirectory
 
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from actors.archive.queries import TurnFilter
@@ -183,7 +183,8 @@ class Room:
             self.differs[turn_id] = by != "player" and (situation["to_call"] or action == "sit_out")
             if move.crash in ("before acting", "before saving"):
                 self.undone[turn_id] = by, action
-                has_lost_click = by == "player" or (has_lost_click and by is None)
+                # Without steps, the records lose a click at an automatic action other than a fold.
+                has_lost_click = by == "player" or (has_lost_click and action in (None, "fold"))
             else:
                 self.saved[turn_id] = by, action
                 situation = None
@@ -229,13 +230,21 @@ def check_reply(room, turn_id, page):
     if turn_id in room.saved:
         assert ("cost you your action" in reply) == (turn_id in room.deprived)
     assert not re.search(r"used|charged", reply)  # The ledger may have charged less time bank.
-    if turn_id in room.lost_clicks:
+    # A timeout that was undone has cost nothing, unless the next turn timed out too.
+    next_by, _ = (room.saved | room.undone).get(f"u{int(turn_id[1:]) + 1}", (None, None))
+    is_harmless = turn_id in room.undone and next_by in (None, "player")
+    if turn_id in room.lost_clicks and not is_harmless:
         assert "did not act in time" not in " ".join(page["explanation"])
     if by == "player" and reply:
         assert f"The game applied your action ({action})" in reply
 
 
 @given(st.lists(MOVES, min_size=3, max_size=10), st.booleans())
+@example(moves=[Move("call", "before saving"), Move("timeout", "before saving")], stays_open=False)
+@example(
+    moves=[Move("call", "before saving"), Move("timeout", "before saving"), Move("timeout", None)],
+    stays_open=False,
+)
 def test_no_reply_contradicts_the_ledger(moves, stays_open):
     room = Room()
     room.play(moves, stays_open=stays_open)

@@ -35,6 +35,7 @@ def run(config: dict[str, Any], steps: list[Step]) -> list[Any]:
     """Return the audit stream's records."""
     policies, outputs = build_policies(config), list[Output]()
     shard, now = RecordedShard(policies), START
+    starts = {}
     for number, (name, data, wait, delay) in enumerate(steps):
         now += wait * SECOND
         outputs += shard.fire(now).outputs
@@ -44,9 +45,11 @@ def run(config: dict[str, Any], steps: list[Step]) -> list[Any]:
         elif name == "outage":
             outputs += shard.apply_outage(Outage(now - SECOND, now + 3 * SECOND), now).outputs
         else:
-            event = ModelEvent(
-                name, now - delay * SECOND, data, seat=1, id=f"e{number}", source="/source"
-            )
+            time = now - delay * SECOND
+            # The records cannot tell apart two turns with one id that start in one microsecond.
+            if name == "turn.started" and starts.setdefault((data["turn_id"], time), data) != data:
+                continue
+            event = ModelEvent(name, time, data, seat=1, id=f"e{number}", source="/source")
             outputs += apply_event(shard, event, now).outputs
     outputs += shard.fire(now + 3600 * SECOND).outputs
     events = [
