@@ -5,7 +5,7 @@ The player's own gateway expires at 0 s, and they never return. Times are in sec
 
 import math
 
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from statecharts.messages.outputs import DecisionMade, SeatChanged
@@ -28,7 +28,8 @@ def heartbeat(at, ttl, source, **counts):
 def serve(source, start, end, cause):
     """Return the events of a gateway that has players for a while."""
     if cause == "expiry":
-        return [heartbeat(start, round(end - start, 2), source, players=2)]
+        # Only a heartbeat over 5 s after another gateway's loss shows that this failure is over.
+        return [heartbeat(start, 600, source, players=2), heartbeat(end - 1, 1, source, players=2)]
     serving = [heartbeat(at, 600, source, players=2) for at in (start, end - 0.1)]
     if cause == "reset":
         return [*serving, TimedEvent("gateway.reset", end, {"gateway": source}, source=source)]
@@ -68,6 +69,14 @@ def play(policy, started, others, handovers=()):
     later=st.lists(st.tuples(UP, CAUSES, DOWN), max_size=4),
     stays_down=st.booleans(),
     handovers=st.lists(st.integers(1, 900), max_size=3),
+)
+@example(
+    policy="adda52",
+    start_share=None,
+    first=1.01,
+    later=[(5.5, "together", 1.01), (5.5, "expiry", 1.01)],
+    stays_down=False,
+    handovers=[],
 )
 def test_turn_lasts_as_in_the_model(policy, start_share, first, later, stays_down, handovers):
     _, unheld = play(policy, -5, [heartbeat(-20, 600, "/spare")])
