@@ -172,8 +172,14 @@ class Truth:
         return self._was_repeated(start, "decision", action, time)
 
     def _was_repeated(self, start, by, action, time):
-        # With steps, the turn after an undo is a new one.
-        last = self.step.turns[-1] if self.history.sends_steps else self.step.last_turn
+        last = self.step.last_turn
+        if self.history.sends_steps:
+            # The turn after an undo is a new one, unless an automatic fold was undone.
+            step = self.step
+            last = step.turns[-1]
+            while last.by != "player" and last.action == "fold" and step.redone_in:
+                step = step.redone_in
+                last = step.turns[-1] if step.turns else last
         return is_at(start, last.start) and ended_as(last, by, action, time)
 
     # -- The player's connection
