@@ -54,6 +54,8 @@ explore: .venv/ready ## Run the property tests on new examples (EXAMPLES=n each)
 
 # Chaos tests run separately: on an overloaded machine a slow worker looks like a failed one.
 # RabbitMQ 3.10 repeats only what depends on the broker's version, in the short form.
+# A test that hangs fails by name after an hour, so that the other parts still run.
+test-all: export PYTEST_ADDOPTS += -o faulthandler_timeout=3600 -o faulthandler_exit_on_timeout=true
 test-all: .venv/bench/ready ## Run every test on RabbitMQ 4.2, and the broker tests on 3.10
 	@tests/setup.sh rabbitmq-4.2 rabbitmq-3.10 postgresql browser node namespaces nginx tools
 	@$(MAKE) --no-print-directory --keep-going all-main all-chaos all-old-broker all-old-chaos

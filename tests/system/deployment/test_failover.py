@@ -17,6 +17,7 @@ from seatwarden_client import (
     Gateway,
     OutputEvent,
     TablePaused,
+    TableResumed,
 )
 from tests.support.clients import betting_turn, watch
 from tests.support.service import Service
@@ -86,13 +87,17 @@ async def test_planned_stop_needs_no_pause(deployed: DeployedBroker) -> None:
     assert (table.paused, table.seats[0].state) == (False, "idle")
 
 
-async def test_opening_without_find_paused_ends_a_pause(deployed: DeployedBroker) -> None:
+async def test_opening_without_find_paused_adopts_a_pause(deployed: DeployedBroker) -> None:
     async with Engine(deployed.url("engine")) as old:
         old.publish(TablePaused(table_id="t1"))
     async with Engine(deployed.url("engine")) as new:
-        assert (await new.query("t1")).paused
         await new.open_table("t1")
-        assert (await new.start_turn(turn(1, 0.5))).by == "decision"
+        waiting = new.start_turn(turn(1, 0.5))
+        assert (await new.query("t1")).paused
+        assert waiting.deadline is None
+        new.publish(TableResumed(table_id="t1"))
+        async with asyncio.timeout(60):
+            assert (await waiting).by == "decision"
 
 
 @pytest.mark.parametrize("is_cancelled", [False, True])

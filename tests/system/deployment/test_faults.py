@@ -18,6 +18,7 @@ from statecharts.messages.batches import MAX_BYTES
 from statecharts.messages.payloads import Role
 from tests.conftest import Broker
 from tests.support.cli import invoke
+from tests.support.clients import until
 from tests.support.publishers import declare_queue
 from tests.support.service import Service
 from tests.support.workers import TURN, encode_event, exchange_for
@@ -73,6 +74,10 @@ async def read(channel: AbstractChannel, name: str, count: int) -> list[Abstract
 async def test_idle_worker_restores_the_topology(
     deployed: DeployedBroker, service: Service, channel: AbstractChannel
 ) -> None:
+    def has_restored() -> bool:
+        # A deletion in the middle of a check makes the worker reconnect and declare everything.
+        return any(service.logged(event, after=mark) for event in ("topology_restored", "ready"))
+
     for delete, names in (
         (
             channel.exchange_delete,
@@ -83,7 +88,7 @@ async def test_idle_worker_restores_the_topology(
         for name in names:
             mark = len(service.log_lines())
             await delete(name)
-            await service.wait_for("topology_restored", 20, after=mark)
+            await until(has_restored)
     await (await channel.get_queue(LAYOUT.queue(0))).unbind(ENGINE_EVENTS, KEY)
     await publish(channel, b"{")
     await read(channel, DEAD_LETTERS, 1)
