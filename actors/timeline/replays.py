@@ -9,8 +9,9 @@ So a seat remembers its last turn. A replay's timeline names that turn, and both
 A short record announces the replay as soon as it starts, because its timeline can take minutes.
 `actors.archive.turns` follows the link when it loads the earlier turn.
 
-If both turns have a `step`, the later one is a replay if its step is the same. Without steps, and
-for a refused start, whose hand id may be a reused one, `_guess_replay` compares their amounts.
+If both turns have a `step`, the later one is a replay if its step is the same. Without steps,
+`_guess_replay` compares their amounts. It also does so for a refused start with the same step,
+because that may belong to a new hand that has reused the id.
 """
 
 from collections.abc import Iterator, Mapping
@@ -208,15 +209,21 @@ def mark_replay(timeline: Timeline, last: LastTurn | None, *, is_refused: bool =
     if not (is_same_hand and is_same_player and timeline.started_at > last.started_at):
         return timeline
     step = _hash_step(timeline)
-    # Whatever its step, a turn that follows an automatic fold shows that the fold did not stand.
-    is_undone_fold = step != last.step and last.is_final and last.by != "player"
-    if step is None or last.step is None or is_refused or is_undone_fold:
+    if step is None or last.step is None or (is_refused and step == last.step):
         return _guess_replay(timeline, last, is_refused=is_refused)
+    if step != last.step:
+        # Whatever its step, a turn after an automatic fold shows that the fold did not stand.
+        is_undo = _was_folded_automatically(last) and not is_refused
+        return _guess_replay(timeline, last, is_refused=False) if is_undo else timeline
     # An engine may cancel a turn and start it again, which is no failure, and loses no action.
-    was_withdrawn = last.ended_at is None and _has_same_opening(timeline, last)
-    if step != last.step or was_withdrawn:
+    if last.ended_at is None and _has_same_opening(timeline, last):
         return timeline
     return replace(timeline, replay_of=_link_to(last, may_be_undo=False))
+
+
+def _was_folded_automatically(last: LastTurn) -> bool:
+    has_earlier_action = last.may_be_undo is not None  # `by` is then that of the earlier turn.
+    return last.is_final and (last.by != "player" or has_earlier_action)
 
 
 def _link_to(last: LastTurn, *, may_be_undo: bool) -> audit.EarlierTurn:

@@ -162,3 +162,18 @@ def test_new_hand_that_reuses_an_id_and_a_step_is_no_repeat(tmp_path):
     pages = play(tmp_path, *events, refused, act(50.1, "again", "fold", "fallback"))
     assert pages.keys() == {"again"}
     assert ADMISSION not in pages["again"]["reply"]
+
+
+@pytest.mark.parametrize("first", [act(5, FIRST, "call"), act(23.1, FIRST, "fold", "decision")])
+def test_new_hand_that_reuses_an_id_with_another_step_is_no_repeat(tmp_path, first):
+    events = [start(0, step="g1.0"), first, HAND_ENDED, start(30, "again", step="g2.0")]
+    pages = look_up(tmp_path, *events, act(50.1, "again", "fold", "fallback"))
+    assert "replay_of" not in pages["again"]["record"]
+
+
+def test_undone_fold_of_a_repeat_does_not_stand(tmp_path):
+    events = [start(0, step="h.3"), act(5, FIRST, "call"), start(20, "again", step="h.3")]
+    events += [act(43.1, "again", "fold", "decision"), start(50, "third", step="h.4")]
+    pages = play(tmp_path, *events, act(55, "third", "call"))
+    assert pages["again"]["ending"]["how"] == "played_again"
+    assert not any(ADMISSION in page["reply"] for page in pages.values())
