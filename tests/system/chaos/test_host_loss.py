@@ -76,6 +76,8 @@ class Game:
     async def playing(self) -> AsyncIterator[None]:
         """Connect the clients and start playing."""
         async with self._engine, self._gateway, asyncio.TaskGroup() as tasks:
+            # After a stall, all the players can disconnect together, which would begin a hold.
+            watch(self._gateway, "bystander").join("elsewhere", 1)
             self._tables = [tasks.create_task(self._play(table)) for table in TABLES]
             yield
 

@@ -120,6 +120,7 @@ async def test_power_cut(host: tuple[Node, Disk], is_new: bool, tmp_path: Path) 
         await connection.close()
         engine = await stack.enter_async_context(Engine(node.url))
         gateway = await stack.enter_async_context(Gateway(node.url))
+        watch(gateway, "bystander").join("elsewhere", 1)  # Otherwise a hold can begin.
         tasks = await stack.enter_async_context(asyncio.TaskGroup())
         for table in range(TABLES):
             stack.callback(tasks.create_task(play(engine, gateway, table, turns)).cancel)
