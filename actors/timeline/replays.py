@@ -213,8 +213,8 @@ def mark_replay(timeline: Timeline, last: LastTurn | None, *, is_refused: bool =
         return _guess_replay(timeline, last, is_refused=is_refused)
     if step != last.step:
         # Whatever its step, a turn after an automatic fold shows that the fold did not stand.
-        is_undo = _was_folded_automatically(last) and not is_refused
-        return _guess_replay(timeline, last, is_refused=False) if is_undo else timeline
+        is_undo = _was_folded_automatically(last)
+        return _guess_replay(timeline, last, is_refused=is_refused) if is_undo else timeline
     # An engine may cancel a turn and start it again, which is no failure, and loses no action.
     if last.ended_at is None and _has_same_opening(timeline, last):
         return timeline

@@ -149,8 +149,9 @@ def test_repeated_click_is_applied_once(tmp_path):
     assert "did not count" not in pages["again"]["reply"]
 
 
-def test_automatic_fold_that_is_undone_does_not_stand(tmp_path):
-    events = [start(0, step="h.3", opened_us=1), act(23.1, FIRST, "fold", "decision")]
+@pytest.mark.parametrize("end", [[], [HAND_ENDED]], ids=["open hand", "ended hand"])
+def test_automatic_fold_that_is_undone_does_not_stand(tmp_path, end):
+    events = [start(0, step="h.3", opened_us=1), act(23.1, FIRST, "fold", "decision"), *end]
     pages = play(tmp_path, *events, start(40, "again", step="h.4", opened_us=1), CALLED)
     assert pages[FIRST]["ending"]["how"] == "played_again"
     assert [ADMISSION in page["reply"] for page in pages.values()] == [False, False]
@@ -164,10 +165,10 @@ def test_new_hand_that_reuses_an_id_and_a_step_is_no_repeat(tmp_path):
     assert ADMISSION not in pages["again"]["reply"]
 
 
-@pytest.mark.parametrize("first", [act(5, FIRST, "call"), act(23.1, FIRST, "fold", "decision")])
-def test_new_hand_that_reuses_an_id_with_another_step_is_no_repeat(tmp_path, first):
-    events = [start(0, step="g1.0"), first, HAND_ENDED, start(30, "again", step="g2.0")]
-    pages = look_up(tmp_path, *events, act(50.1, "again", "fold", "fallback"))
+def test_new_hand_that_reuses_an_id_with_another_step_is_no_repeat(tmp_path):
+    events = [start(0, step="g1.0"), act(5, FIRST, "call"), HAND_ENDED]
+    refused = start(30, "again", step="g2.0")
+    pages = look_up(tmp_path, *events, refused, act(50.1, "again", "fold", "fallback"))
     assert "replay_of" not in pages["again"]["record"]
 
 
