@@ -97,13 +97,17 @@ def test_limits_of_an_existing_audit_stream_come_from_the_broker(broker: Broker)
     shown = run_command(broker, "topology", "show").stdout
     assert "30 days" not in shown
     listing = find_command("deploy/docs/archive.md", "list_queues")
-    assert " ".join(listing).replace("seatwarden", "VHOST") in shown
+    policies = find_command("deploy/docs/archive.md", "list_policies")
+    for command in (listing, policies):
+        assert " ".join(command).replace("seatwarden", "VHOST") in shown
     assert "1825D" in run(listing)
+    assert AUDIT in run(find_command("deploy/docs/runbooks.md", "list_queues .* arguments"))
 
     for page, gib in (("CHANGELOG.md", 64), ("deploy/docs/runbooks.md", 32)):
         run(find_command(page, "set_policy -p seatwarden --apply-to queues audit-size"))
         (line,) = (each for each in run(listing).splitlines() if each.startswith(AUDIT))
-        policy = line.split("\t")[-1]
+        name = line.split("\t")[-1]
+        (policy,) = (each for each in run(policies).splitlines() if f"\t{name}\t" in each)
         assert "30D" in policy
         assert str(gib << 30) in policy
 
