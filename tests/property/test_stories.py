@@ -230,8 +230,11 @@ def check_reply(room, turn_id, page):
     if turn_id in room.saved:
         assert ("cost you your action" in reply) == (turn_id in room.deprived)
     assert not re.search(r"used|charged", reply)  # The ledger may have charged less time bank.
-    # A timeout that was undone has cost nothing, unless the next turn timed out too.
-    next_by, _ = (room.saved | room.undone).get(f"u{int(turn_id[1:]) + 1}", (None, None))
+    # Timeouts that were undone have cost nothing, unless the turn after them timed out too.
+    number = int(turn_id[1:]) + 1
+    while room.undone.get(f"u{number}", (None, None))[0] in ("decision", "fallback"):
+        number += 1
+    next_by, _ = (room.saved | room.undone).get(f"u{number}", (None, None))
     is_harmless = turn_id in room.undone and next_by in (None, "player")
     if turn_id in room.lost_clicks and not is_harmless:
         assert "did not act in time" not in " ".join(page["explanation"])
@@ -244,6 +247,9 @@ def check_reply(room, turn_id, page):
 @example(
     moves=[Move("call", "before saving"), Move("timeout", "before saving"), Move("timeout", None)],
     stays_open=False,
+)
+@example(
+    moves=[Move("call", "before saving"), *[Move("timeout", "before saving")] * 2], stays_open=False
 )
 def test_no_reply_contradicts_the_ledger(moves, stays_open):
     room = Room()
