@@ -44,8 +44,7 @@ from statecharts.policies.policy import Policies
 Event = dict[str, Any]
 _EARLIER_DEFAULT_DAYS = 1825
 _EARLIER_SEGMENT_BYTES = 256 << 20
-_LIST_QUEUES = "rabbitmqctl list_queues -p VHOST name arguments policy"
-_LIST_POLICIES = "rabbitmqctl list_policies -p VHOST"
+_LIMITS_GUIDE = 'deploy/docs/archive.md, "The audit stream\'s limits"'
 
 
 def describe(active: Layout, audit: Retention, *, is_created: bool) -> Iterator[str]:
@@ -60,7 +59,7 @@ def describe(active: Layout, audit: Retention, *, is_created: bool) -> Iterator[
         yield f"exchange {exchange.name} (topic)"
     for queue in required.queues:
         if queue.name == AUDIT and is_created:
-            yield f"stream {AUDIT} (for its limits, run `{_LIST_QUEUES}` and `{_LIST_POLICIES}`)"
+            yield f"stream {AUDIT} (for its limits, see {_LIMITS_GUIDE})"
         else:
             yield _describe_queue(queue)
     for shard in range(active.shards):

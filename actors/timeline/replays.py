@@ -11,7 +11,8 @@ A short record announces the replay as soon as it starts, because its timeline c
 
 If both turns have a `step`, the later one is a replay if its step is the same. Without steps,
 `_guess_replay` compares their amounts. It also does so for a refused start with the same step,
-because that may belong to a new hand that has reused the id.
+because that may belong to a new hand that has reused the id. And it does so for any step after an
+automatic fold, because an undo gives the turn a new step.
 """
 
 from collections.abc import Iterator, Mapping

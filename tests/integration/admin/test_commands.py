@@ -98,8 +98,8 @@ def test_limits_of_an_existing_audit_stream_come_from_the_broker(broker: Broker)
     assert "30 days" not in shown
     listing = find_command("deploy/docs/archive.md", "list_queues")
     policies = find_command("deploy/docs/archive.md", "list_policies")
-    for command in (listing, policies):
-        assert " ".join(command).replace("seatwarden", "VHOST") in shown
+    page, heading = re.search(r'for its limits, see (\S+), "(.*)"', shown).groups()
+    assert f"# {heading}\n" in (ROOT / page).read_text()
     assert "1825D" in run(listing)
     assert AUDIT in run(find_command("deploy/docs/runbooks.md", "list_queues .* arguments"))
 
@@ -110,6 +110,11 @@ def test_limits_of_an_existing_audit_stream_come_from_the_broker(broker: Broker)
         (policy,) = (each for each in run(policies).splitlines() if f"\t{name}\t" in each)
         assert "30D" in policy
         assert str(gib << 30) in policy
+
+    limit = '{"max-length-bytes": 987654321}'
+    run(["set_operator_policy", "-p", "seatwarden", "cap", AUDIT, limit])
+    for page in ("deploy/docs/archive.md", "deploy/docs/runbooks.md"):
+        assert "987654321" in run(find_command(page, "list_operator_policies"))
 
 
 @pytest.mark.extended
