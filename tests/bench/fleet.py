@@ -22,7 +22,7 @@ from tests.support.shards import shard_of
 
 SCALE = 40
 EVENTS_PER_SECOND = 3800 * 0.51 / SCALE
-"""A worker's capacity. In the sizing guide, 3,000 tables take 0.79 of a core."""
+"""A worker's capacity, if it can handle 3,800 tables on a core of its own."""
 BATCH_EVENTS = 256 // SCALE
 TABLES_OPENED_PER_SECOND = 12
 NORMAL_BACKLOG = 8
