@@ -25,7 +25,7 @@ from actors.timeline.seating import add_earlier_leave, undo_uncovered_leave
 from actors.timeline.timeline import NO_POLICY, EventEntry, Timeline, TransitionEntry
 from actors.timeline.timeouts import remember_engine_timeout
 from statecharts.admission import Admission
-from statecharts.base.states import PRESENCE_TRIGGERS, State, Trigger
+from statecharts.base.states import PRESENCE_TRIGGERS, Signal, State, Trigger
 from statecharts.base.time import Instant
 from statecharts.machine import ABANDONED, Outcome
 from statecharts.messages.events import Event
@@ -48,6 +48,11 @@ def follow(recording: SeatRecording, event: Event, outcome: Outcome) -> Iterator
     timeline = _new_lost_timeline(recording, event, outcome) or recording.uncovered
     if timeline is None:
         return
+    closing = _find_closing(timeline, event, outcome.admission)
+    # After a refused start, the seat may still hold another turn. Leave out what ends or extends
+    # that turn. Its action would otherwise be read as this turn's, and could hide a fallback.
+    if closing is None and outcome.admission.signal in (Signal.CLOSE, Signal.EXTEND):
+        return
 
     # If the turn's start was refused or never seen, the timeline does not list the player's
     # sessions yet. Add them at the first step that shows the seat.
@@ -56,7 +61,6 @@ def follow(recording: SeatRecording, event: Event, outcome: Outcome) -> Iterator
         timeline = replace(timeline, sessions=sessions)
         timeline = add_earlier_leave(timeline, outcome.before, outcome.at)
 
-    closing = _find_closing(timeline, event, outcome.admission)
     seat = outcome.seat
     # If the event closes the turn, take the facts from the seat as it was before the step. When a
     # player vacates the seat, the step discards their sessions.

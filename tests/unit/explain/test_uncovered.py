@@ -249,6 +249,35 @@ def test_gateway_failure_is_stated_and_not_called_free(failure: TimedEvent, retu
 # -- Endings
 
 
+@pytest.mark.parametrize(
+    ("name", "data"),
+    [
+        ("turn.acted", {"hand_id": "h76", "turn_id": "h76-9", "by": "player", "action": "call"}),
+        ("turn.cancelled", {"turn_id": "h76-9"}),
+        ("turn.extended", {"turn_id": "h76-9", "seconds": 4}),
+        ("hand.ended", {"hand_id": "h76"}),
+        ("seat.vacated", {"player_id": "p8"}),
+        ("player.disconnected", {"player_id": "p8", "session_id": "s-8"}),
+        ("player.connected", {"player_id": "p8", "session_id": "s-8"}),
+    ],
+)
+@pytest.mark.parametrize("other_start", [-1, -60], ids=["open", "decided"])
+def test_event_of_the_seats_turn_does_not_explain_a_refused_turn(
+    name: str, data: Any, other_start: int
+) -> None:
+    other = {**TURN, "hand_id": "h76", "turn_id": "h76-9", "player_id": "p8"}
+    refused = TimedEvent("turn.started", 0, {**TURN, "policy": "misspelt"})
+    event = TimedEvent(name, 1, data)
+    if name == "hand.ended":
+        event = replace(event, subject="t1")
+    driver = ShardDriver().send(TimedEvent("turn.started", other_start, other))
+    driver.send(refused, event, TIMED_OUT)
+    [record] = (each for each in driver.records if each["data"]["turn_id"] == TURN["turn_id"])
+    [plain] = ShardDriver().send(refused, TIMED_OUT).records
+    assert explain_outcome(record["data"]) == explain_outcome(plain["data"])
+    assert write_reply(record["data"]) == write_reply(plain["data"])
+
+
 def test_ordinary_timeout_is_no_fallback() -> None:
     assert "fallback" not in str(explain(TOURNAMENT, TIMED_OUT))
 
