@@ -25,7 +25,7 @@ class SimPipe(FaultyPipe):
     def __init__(self, latency: Callable[[], float] | None, context: Context) -> None:
         super().__init__(latency)
         self._context = context
-        self._stalled = False
+        self.is_stalled = False
         self._held = 0
 
     def put(self, action: Callable[..., object], *arguments: object) -> None:
@@ -33,17 +33,17 @@ class SimPipe(FaultyPipe):
 
     def stall(self) -> None:
         """Hold all traffic until `resume` is called."""
-        self._stalled = True
+        self.is_stalled = True
 
     def resume(self) -> None:
         """Deliver the held traffic and stop holding."""
-        self._stalled = False
+        self.is_stalled = False
         while self._held:
             self._held -= 1
             self._loop.call_soon(self._run_next, context=self._context.copy())
 
     def _run_next(self) -> None:
-        if self._stalled:
+        if self.is_stalled:
             self._held += 1
         else:
             super()._run_next()
@@ -151,6 +151,11 @@ class SimConnection(FaultyConnection):
         """Resume traffic in both directions."""
         self.sent.resume()
         self.received.resume()
+
+    @property
+    def is_stalled(self) -> bool:
+        """Whether traffic is being held."""
+        return self.sent.is_stalled
 
     def time_out(self, reason: str) -> None:
         """Close the client side without notifying the broker, as after missed heartbeats."""

@@ -69,7 +69,7 @@ class Log:
         problem = f"{self._process}: {event} {values}"
         # A first owner that fails before its first commit leaves what a power cut would leave.
         is_empty_journal = event == "shard_data_lost" and values["since"] is None
-        is_stalled = event == "outputs_stalled" and self._world.can_stall_outputs()
+        is_stalled = event == "outputs_stalled" and self._world.can_stall_outputs(self._process)
         is_expiring = event == "shard_failed" and "leases keep expiring" in values["reason"]
         is_lagging = is_expiring and self._world.long_stream_delays[self._process] >= 2
         is_expected = is_empty_journal or is_stalled or is_lagging
@@ -136,10 +136,15 @@ class World:
         if self._verbose:
             print(f"{self.loop.time():10.6f} {line}")  # noqa: T201
 
-    def can_stall_outputs(self) -> bool:
-        """Return whether a fault lets a tick be confirmed while an output is overdue."""
+    def can_stall_outputs(self, name: str) -> bool:
+        """Return whether a fault lets a process's tick be confirmed while an output is overdue."""
         if self.faults["leaderless-backend"]:
             return True
+        # The end of a partition resumes only the connections that were open at its start. If
+        # partitions overlap, the connection for outputs can therefore stay stalled alone.
+        for process in self.processes.values():
+            if process.name == name and any(each.is_stalled for each in process.connections):
+                return True
         # Held confirms leave together, but on two connections, so a tick's can arrive first.
         _, max_latency = self.plan.latency
         return self.loop.time() - self.broker.confirms_released_at < max_latency
