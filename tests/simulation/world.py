@@ -143,7 +143,8 @@ class World:
         # The end of a partition resumes only the connections that were open at its start. If
         # partitions overlap, the connection for outputs can therefore stay stalled alone.
         for process in self.processes.values():
-            if process.name == name and any(each.is_stalled for each in process.connections):
+            stalled = [each for each in process.connections if each.is_stalled]
+            if process.name == name and 0 < len(stalled) < len(process.connections):
                 return True
         # Held confirms leave together, but on two connections, so a tick's can arrive first.
         _, max_latency = self.plan.latency
