@@ -143,7 +143,9 @@ class Settings(EnvironmentSettings):
     heartbeat_seconds: int = Field(2, ge=1, le=60)
     """A worker's AMQP heartbeat timeout.
 
-    RabbitMQ disconnects a worker that has sent nothing for two to three times this long.
+    RabbitMQ disconnects a worker that has sent nothing for two to three times this long. If it
+    logs `missed heartbeats` for workers that are healthy, raise this setting. Each second that you
+    add delays the handover from a frozen worker by up to 3 seconds.
     """
     lease_seconds: float = Field(5.0, ge=1, le=60)
     """A worker gives up a shard if it has committed nothing to the shard's journal for this long.
