@@ -34,6 +34,12 @@ STALE_TAKEOVER = "stale-takeover (shard not checked)"
 
 It has left the deduplication window, so the worker takes it for a rollback of the journal.
 """
+REVOKED_DELIVERY = "revoked-delivery (applied again)"
+"""A worker took a shard over with an event that the broker had meanwhile given to another worker.
+
+The broker does not notify the first worker, whose copy is not marked as redelivered. That worker
+applies it like a publisher's late duplicate, which the statechart recognizes.
+"""
 IDLE_TIMEOUT = 300.0
 """Seconds after the last fault within which all work must be finished.
 
@@ -113,6 +119,8 @@ class World:
         """The queue and the log line of each reported loss of data."""
         self.stale_queues: set[str] = set()
         """The queues of the shards that have had a `STALE_TAKEOVER`."""
+        self.repeated_bodies: set[bytes] = set()
+        """The bodies of the messages that have been a `REVOKED_DELIVERY`."""
         self.long_stream_delays: Counter[str] = Counter()
         """How often each process's streams have been delayed for longer than a lease lasts."""
         self.faults: Counter[str] = Counter()
@@ -120,6 +128,7 @@ class World:
         self.loop = loop
         self.recording = recording
         recording.on_rollback.append(self._count_stale_takeover)
+        recording.on_restore.append(self._count_revoked_deliveries)
         self._verbose = verbose
         self.rng = random.Random(f"world {plan.seed}")
         self.layout = Layout(plan.options.shards)
@@ -192,6 +201,15 @@ class World:
         if first.body in acknowledged:
             self.faults[STALE_TAKEOVER] += 1
             self.stale_queues.add(queue)
+
+    def _count_revoked_deliveries(self, lease: Lease) -> None:
+        revoked = self.broker._revoked_tags[lease._consumer._channel]
+        for delivery in lease._mailbox:
+            is_processed = lease._processor.deduplicator.has_processed(delivery)
+            is_event = delivery.kind not in {TICK_TYPE, PROBE_TYPE}
+            if is_event and is_processed and delivery.tag in revoked and not delivery.redelivered:
+                self.faults[REVOKED_DELIVERY] += 1
+                self.repeated_bodies.add(delivery.body)
 
     def owner(self, shard: int) -> Lease | None:
         leases = self.recording.leases.get(self.layout.journal(shard), [])
