@@ -416,7 +416,14 @@ class GatewayMonitor:
         `old` and `new` are the clock on which TTLs run, without and with that outage.
         """
         for gateway in self.snapshot():
-            expires_at = new.instant(old.reading(Instant(gateway.expires_at)))
+            expiry = old.reading(Instant(gateway.expires_at))
+            expires_at = new.instant(expiry)
+            if gateway.status not in _EXPIRED:
+                # A handover's outage starts at the last tick, and a TTL may have started after
+                # that tick. Adding the whole outage would hide a crash for up to a second longer,
+                # in which the gateway's players could time out as if they were connected.
+                start = old.instant(Reading(expiry - gateway.ttl))
+                expires_at = min(expires_at, _add_running_time(start, gateway.ttl, new.stops))
             self._store(replace(gateway, expires_at=expires_at))
 
     def next_expiry(self, before: float = math.inf) -> tuple[int, str] | None:
