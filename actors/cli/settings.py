@@ -138,14 +138,15 @@ class Settings(EnvironmentSettings):
     A tick is a message that a worker sends itself at least once a second. So with the default, an
     interruption of a little over 2 seconds can count. After an outage, the turns' clocks stay
     stopped for this setting's number of seconds, so that the backend can reconnect to the broker. A
-    shorter handover stops the clocks too, but adds no such time.
+    shorter handover stops the clocks too, but adds no such time. Keep this setting well above 1
+    second, or the ordinary gaps between ticks count as outages, and no turn times out.
     """
     heartbeat_seconds: int = Field(2, ge=1, le=60)
     """A worker's AMQP heartbeat timeout.
 
-    RabbitMQ disconnects a worker that has sent nothing for two to three times this long. If it
-    logs `missed heartbeats` for workers that are healthy, raise this setting. Each second that you
-    add delays the handover from a frozen worker by up to 3 seconds.
+    RabbitMQ disconnects a worker that has sent nothing for two to three times this long. If
+    RabbitMQ logs `missed heartbeats` for workers that are healthy, raise this setting. Each second
+    that you add delays the handover from a frozen worker by up to 3 seconds.
     """
     lease_seconds: float = Field(5.0, ge=1, le=60)
     """A worker gives up a shard if it has committed nothing to the shard's journal for this long.
