@@ -419,9 +419,9 @@ class GatewayMonitor:
             expiry = old.reading(Instant(gateway.expires_at))
             expires_at = new.instant(expiry)
             if gateway.status not in _EXPIRED:
-                # A handover's outage starts at the last tick, and a TTL may have started after
-                # that tick. Adding the whole outage would hide a crash for up to a second longer,
-                # in which the gateway's players could time out as if they were connected.
+                # An outage starts at the last tick, so a TTL may have started during it. Count only
+                # the part of the outage after the TTL's start. Adding all of it would hide a crash
+                # for longer, and the gateway's players could time out as if they were connected.
                 start = old.instant(Reading(expiry - gateway.ttl))
                 expires_at = min(expires_at, _add_running_time(start, gateway.ttl, new.stops))
             self._store(replace(gateway, expires_at=expires_at))
