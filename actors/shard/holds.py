@@ -136,7 +136,7 @@ class HoldMonitor:
         return []
 
     def change_clock(self, old: TurnClock, new: TurnClock, set_back: int) -> None:
-        """Apply an outage, as `GatewayMonitor.change_clock` does.
+        """Apply an outage. `old` and `new` are the clock without and with it.
 
         `set_back` is how far the shard's time has been set back, which is normally 0.
         """
