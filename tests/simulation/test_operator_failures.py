@@ -9,6 +9,8 @@ No service could detect the following, so they are left out:
 - a clean stop before the turn that takes away no socket, but keeps a player who had left from
   returning, because no other gateway runs.
 
+A gateway expires at the first tick after its TTL. The turn of a player who acts sooner is not free.
+
 A player is owed time to come back only if the failure took away a socket of theirs, and ended
 within the stop of the clock. Any other failure is judged by when they would have acted without it.
 
@@ -150,6 +152,13 @@ def blocks_return_unseen(world: World, failure: Failure) -> bool:
     return returns and failure.start < 0 < failure.end
 
 
+def acts_before_expiry(world: World, failure: Failure) -> bool:
+    """Return whether the action can precede the tick that expires a silent gateway."""
+    # test_action_before_the_tick_that_expires_the_gateway_is_charged
+    is_silent = failure.kind in (*GATEWAY_STALLS, Kind.GATEWAY_CRASH)
+    return is_silent and world.could_act(failure) < failure.start + TTL + INTERVAL + TRANSIT
+
+
 def unseen_delay(failure: Failure, sent: int) -> int:
     """Return for how long a stall holds up an engine's event, or 0 if that impairs the turn."""
     arrival = failure.delay((Kind.ENGINE_STALL,), sent + TRANSIT)
@@ -210,6 +219,8 @@ def check_failure(world: World, failures: Callable[[], Failure]) -> None:
     is_short = failure.end - failure.start < CUT_OFF_STOP // MILLISECOND
     owed = could_act if world.is_cut_off(failure) and is_short else world.action
     assert ending.is_early or ending.decided >= owed
+    if acts_before_expiry(world, failure):
+        return
     for charged, otherwise in zip(ending.charges, without.charges, strict=True):
         assert charged <= otherwise + ROUNDING * bool(otherwise)
 
@@ -312,6 +323,18 @@ def test_clean_stop_of_the_only_gateway_makes_the_turn_free_for_a_player_who_had
     assert world.play(stop).charges.budget == 0
     assert world.play(stop._replace(kind=Kind.GATEWAY_CRASH)).charges.budget == 0
     check_failure(world, lambda: stop)
+
+
+@pytest.mark.parametrize("kind", [*GATEWAY_STALLS, Kind.GATEWAY_CRASH])
+def test_action_before_the_tick_that_expires_the_gateway_is_charged(kind: Kind) -> None:
+    sockets = [Socket(BEGINNING, -20_000), Socket(19_500, NEVER)]
+    turn = Turn(to_call=100, contributed=50, bank=0)
+    world = World(POLICIES.by_name["betonline"], turn, sockets, 21_620)
+    recent, older = Failure(kind, 19_020, 21_620), Failure(kind, 18_020, 21_620)
+    assert world.play().charges.reported_extra_time == 0
+    assert world.play(recent).charges.reported_extra_time == 1620
+    assert world.play(older).charges.reported_extra_time == 0
+    check_failure(world, lambda: recent)
 
 
 def test_late_extension_makes_a_grace_period_that_has_begun_free() -> None:
