@@ -9,7 +9,8 @@ No service could detect the following, so they are left out:
 - a clean stop before the turn that takes away no socket, but keeps a player who had left from
   returning, because no other gateway runs.
 
-A gateway expires at the first tick after its TTL. The turn of a player who acts sooner is not free.
+A gateway expires at the first tick or heartbeat after its TTL. The turn of a player who acts sooner
+is not free.
 
 A player is owed time to come back only if the failure took away a socket of theirs, and ended
 within the stop of the clock. Any other failure is judged by when they would have acted without it.
@@ -219,7 +220,7 @@ def check_failure(world: World, failures: Callable[[], Failure]) -> None:
     is_short = failure.end - failure.start < CUT_OFF_STOP // MILLISECOND
     owed = could_act if world.is_cut_off(failure) and is_short else world.action
     assert ending.is_early or ending.decided >= owed
-    if acts_before_expiry(world, failure):
+    if ending.impairment is None and acts_before_expiry(world, failure):
         return
     for charged, otherwise in zip(ending.charges, without.charges, strict=True):
         assert charged <= otherwise + ROUNDING * bool(otherwise)
